@@ -2,11 +2,12 @@
 
 use super::{Machine, Progress, Timestamp};
 
-/// A command beside [`Machine::Command`]. Most machines need none: they append a variant.
+/// A command beside [`Machine::Command`], with a label of its own in the log.
 ///
-/// That is impossible if a library has released its commands as an exhaustive enum. Such a machine
-/// puts its later commands into a second type. [`Machine::read_extension`] decodes that type, and
+/// Only the metadata has such commands. Another machine appends a variant to its enum.
+/// [`Machine::read_extension`] decodes the command, and
 /// [`Node::propose_extension`](crate::node::Node::propose_extension) proposes it.
+#[doc(hidden)]
 pub trait Extension<M: Machine>: Send + Sync {
     /// The version of the machine that introduced it, 2 or later.
     fn version(&self) -> u32;

@@ -271,6 +271,7 @@ pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
     /// # Errors
     ///
     /// When the bytes encode none.
+    #[doc(hidden)]
     fn read_extension(parts: &mut Parts<'_>) -> Result<Box<dyn Extension<Self>>, DecodeError> {
         let _ = parts;
         Err(DecodeError::corrupt("this machine has no extensions"))

@@ -330,6 +330,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// # Errors
     ///
     /// See [`ProposeError`].
+    #[doc(hidden)]
     pub async fn propose_extension(
         &self,
         extension: &(impl Extension<M> + serde::Serialize),

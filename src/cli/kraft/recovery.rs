@@ -12,7 +12,7 @@ use crate::cli::recovery::{Extension, about, date, dump, named};
 use crate::cli::{Failure, print};
 use crate::kraft::kafka::KafkaOptions;
 use crate::kraft::kafka::folder::{Controller, Part, Rescue};
-use crate::kraft::metadata::{Audience, KafkaChange, SnapshotKind, State};
+use crate::kraft::metadata::{Audience, Command, SnapshotKind, State};
 use crate::machine::Proposal;
 use crate::machine::command::{Label, decode_extension};
 
@@ -42,8 +42,8 @@ impl Extension for Yakt {
         let Some(Label::Extension(version)) = Label::of(bytes) else {
             return dump::show_entry::<State>(proposal, json);
         };
-        Ok(match decode_extension(version, bytes, KafkaChange::read)?.0 {
-            KafkaChange::Plain(change) => ("command", json.of(&change)?),
+        Ok(match decode_extension(version, bytes, Command::read)?.0 {
+            Command::Plain(change) => ("command", json.of(&change)?),
             change => ("command", json.of(&change)?),
         })
     }

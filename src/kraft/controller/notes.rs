@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::patience::patiently;
 use super::{CHANGE_LIMIT, Controller, SEARCH_INTERVAL, expiring};
 use crate::env::{Env, rt};
-use crate::kraft::metadata::{Incarnation, KafkaChange, State};
+use crate::kraft::metadata::{Command, Incarnation, State};
 use crate::machine::COMMAND_BYTES_MAX;
 use crate::node::Node;
 use crate::probe::sometimes;
@@ -64,7 +64,7 @@ async fn propose<E: Env>(
 ) -> bool {
     let millis = |silence: &Duration| u32::try_from(silence.as_millis()).unwrap_or(u32::MAX);
     let notes = notes.iter().map(|(broker, silence)| (*broker, millis(silence)));
-    let change = KafkaChange::NoteSilences(notes.collect());
+    let change = Command::NoteSilences(notes.collect());
     let proposing = |limit| node.propose_extension_in(term, &change, limit);
     matches!(patiently(node, CHANGE_LIMIT, || (), proposing).await, Some(Ok(Ok(_))))
 }

@@ -15,7 +15,7 @@ use super::session::Call;
 use crate::codec::encoded_len;
 use crate::env::{Env, Pauses};
 use crate::kraft::metadata::security::AclFault;
-use crate::kraft::metadata::{Acl, KafkaChange, State};
+use crate::kraft::metadata::{Acl, Command, State};
 use crate::kraft::service::View;
 use crate::machine::COMMAND_BYTES_MAX;
 
@@ -106,7 +106,7 @@ impl<E: Env> Front<E> {
                 rules.next_if(|_| bytes <= BATCH_BYTES_MAX)
             };
             let acls = std::iter::from_fn(fits).collect();
-            self.write(KafkaChange::AlterAcls { acls, exist }, false).await?;
+            self.write(Command::AlterAcls { acls, exist }, false).await?;
         }
         Ok(())
     }

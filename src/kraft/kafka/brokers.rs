@@ -17,8 +17,8 @@ use super::session::Call;
 use crate::env::Env;
 use crate::kraft::api::HeartbeatRequest;
 use crate::kraft::metadata::{
-    AllocateProducerIds, BrokerId, BrokerRef, Change, FeatureName, FeatureRange, Incarnation,
-    InvalidValue, KafkaChange, Listener, PartitionId, Record, RecordOffset, RegisterBroker,
+    AllocateProducerIds, BrokerId, BrokerRef, Change, Command, FeatureName, FeatureRange,
+    Incarnation, InvalidValue, Listener, PartitionId, Record, RecordOffset, RegisterBroker,
     ReplicaDirectory, Session, SessionTimeout, State, UnregisterBroker, Uuid,
 };
 
@@ -193,7 +193,7 @@ impl<E: Env> Front<E> {
             self.lead_for(call, acl::ALTER)?;
             let broker = BrokerRef::Id(checked(id).ok_or_else(unknown)?);
             let change = Change::UnregisterBroker(UnregisterBroker { broker, epoch: None });
-            let closed = self.write(KafkaChange::Trusted(change), false).await;
+            let closed = self.write(Command::Trusted(change), false).await;
             closed.map_err(|it| if it.code == unknown().code { unknown() } else { it })?;
             tracing::info!(broker = id, "unregistered a Kafka broker");
             Ok(())
@@ -210,7 +210,7 @@ impl<E: Env> Front<E> {
         let allocated = async {
             let broker = self.sender(call, request.broker_id, request.broker_epoch).await?;
             let change = Change::AllocateProducerIds(AllocateProducerIds { broker });
-            match self.write(KafkaChange::Trusted(change), false).await? {
+            match self.write(Command::Trusted(change), false).await? {
                 Record::ProducerIdBlock(block) => {
                     Ok((long(block.fields.first_producer_id), long(block.fields.next_producer_id)))
                 }
@@ -277,7 +277,7 @@ impl<E: Env> Front<E> {
         }
         drop(view);
         for some in replicas.chunks(ASSIGNED_MAX) {
-            self.write(KafkaChange::AssignDirectories { broker, replicas: some.to_vec() }, false)
+            self.write(Command::AssignDirectories { broker, replicas: some.to_vec() }, false)
                 .await?;
         }
         Ok(results)

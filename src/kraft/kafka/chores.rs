@@ -10,7 +10,7 @@ use super::front::Front;
 use super::observers::wall_clock_ms;
 use crate::env::{Env, rt};
 use crate::http::sharing::Sharing;
-use crate::kraft::metadata::{KafkaChange, KafkaMode};
+use crate::kraft::metadata::{Command, KafkaMode};
 
 /// The log gets a no-op after this time without a record. A broker takes a snapshot only when a
 /// record arrives, and reports the age of the last one as its lag.
@@ -49,7 +49,7 @@ impl<E: Env> Front<E> {
             if node.leading_term().is_none() || view.state.check_control().is_err() {
                 continue;
             }
-            let mut change = (now - grown >= SILENCE_MAX).then_some(KafkaChange::Idle);
+            let mut change = (now - grown >= SILENCE_MAX).then_some(Command::Idle);
             let pause = view.state.controller_number(SWEEP_INTERVAL).map(Duration::from_millis);
             if pause.is_some_and(|pause| now - swept >= pause) {
                 let now_ms = wall_clock_ms(node.env());
@@ -60,13 +60,13 @@ impl<E: Env> Front<E> {
                     .flat_map(KafkaMode::delegation_tokens)
                     .any(|it| it.has_expired(now_ms))
                 {
-                    change = Some(KafkaChange::SweepTokens { now_ms });
+                    change = Some(Command::SweepTokens { now_ms });
                 } else {
                     swept = now;
                 }
             }
             if view.state.kafka().is_some_and(|it| it.security.repeats_users) {
-                change = Some(KafkaChange::Idle);
+                change = Some(Command::Idle);
             }
             drop(view);
             // A failed change is still due at the next look.

@@ -15,7 +15,7 @@ use super::protocol::security::{
 use super::session::Call;
 use crate::env::Env;
 use crate::kraft::metadata::security::clients::{check_quotas, scram_keys};
-use crate::kraft::metadata::{KafkaChange, QuotaEntity, ScramKeys, ScramMechanism};
+use crate::kraft::metadata::{Command, QuotaEntity, ScramKeys, ScramMechanism};
 
 type ScramChange = (ScramMechanism, Option<ScramKeys>);
 
@@ -40,14 +40,14 @@ fn entity(parts: &[EntityPart]) -> QuotaEntity {
     parts.into_iter().collect()
 }
 
-fn quota_change(entry: &QuotaEntry) -> Result<KafkaChange, String> {
+fn quota_change(entry: &QuotaEntry) -> Result<Command, String> {
     let entity = entity(&entry.entity);
     let change = |it: &QuotaChange| {
         (it.name.clone(), (!it.removes).then_some(it.value_bits.cast_unsigned()))
     };
     let changes: Vec<_> = entry.changes.iter().map(change).collect();
     check_quotas(&entity, &changes)?;
-    Ok(KafkaChange::AlterQuotas { entity, changes })
+    Ok(Command::AlterQuotas { entity, changes })
 }
 
 impl<E: Env> Front<E> {
@@ -74,7 +74,7 @@ impl<E: Env> Front<E> {
                 let altered = async {
                     admitted.clone()?;
                     self.write(
-                        KafkaChange::AlterScram { user: name.clone(), changes: vec![change?] },
+                        Command::AlterScram { user: name.clone(), changes: vec![change?] },
                         false,
                     )
                     .await

@@ -17,8 +17,8 @@ use super::session::Call;
 use super::topics::topic_id;
 use crate::env::{Env, Pauses};
 use crate::kraft::metadata::{
-    ClientResource, ConfigChange, ConfigName, ConfigOperation, ConfigResource, ConfigSource,
-    KafkaChange, KafkaResource, ResourceName, ResourceType, State, check_metrics_request,
+    ClientResource, Command, ConfigChange, ConfigName, ConfigOperation, ConfigResource,
+    ConfigSource, KafkaResource, ResourceName, ResourceType, State, check_metrics_request,
     config_definition, config_definitions,
 };
 use crate::node::Consistency;
@@ -257,9 +257,9 @@ impl<E: Env> Front<E> {
                         .map_err(|it| Fault::new(code::INVALID_REQUEST, it))?;
                 }
                 let change = if call.is_forwarded && self.lead()?.state.guards_configs() {
-                    KafkaChange::ForwardConfigs { resource, changes, is_whole }
+                    Command::ForwardConfigs { resource, changes, is_whole }
                 } else {
-                    KafkaChange::AlterConfigs { resource, changes, is_whole }
+                    Command::AlterConfigs { resource, changes, is_whole }
                 };
                 self.write(change, validate_only).await
             };

@@ -13,7 +13,7 @@ use super::protocol::controllers::{
 use super::protocol::security::acl;
 use super::session::Call;
 use crate::env::Env;
-use crate::kraft::metadata::{BrokerId, KafkaChange, Record, RegisteredController};
+use crate::kraft::metadata::{BrokerId, Command, Record, RegisteredController};
 
 fn response(result: &Result<Record, Fault>) -> ControllerResponse {
     let (error, message) = verdict(result);
@@ -35,7 +35,7 @@ impl<E: Env> Front<E> {
                 listeners: request.listeners.iter().map(listener).collect::<Result<_, _>>()?,
                 features: request.features.iter().map(feature).collect::<Result<_, _>>()?,
             };
-            self.write(KafkaChange::RegisterController(controller), false).await
+            self.write(Command::RegisterController(controller), false).await
         };
         response(&registered.await)
     }
@@ -56,7 +56,7 @@ impl<E: Env> Front<E> {
             let id: BrokerId = checked(request.id).ok_or_else(|| {
                 Fault::new(code::CONTROLLER_ID_NOT_REGISTERED, "the id is negative")
             })?;
-            self.write(KafkaChange::UnregisterController(id), false).await
+            self.write(Command::UnregisterController(id), false).await
         };
         response(&unregistered.await)
     }

@@ -9,9 +9,7 @@ use super::number::{checked, long};
 use super::protocol::quorum::FetchPartition;
 use crate::env::Env;
 use crate::kraft::api::HeartbeatRequest;
-use crate::kraft::metadata::{
-    BrokerId, Divergence, DivergentFetch, Incarnation, KafkaChange, State,
-};
+use crate::kraft::metadata::{BrokerId, Command, Divergence, DivergentFetch, Incarnation, State};
 use crate::kraft::service::WriteOptions;
 use crate::node::Consistency;
 
@@ -69,7 +67,7 @@ impl<E: Env> Front<E> {
             view.state.broker(&broker.broker_id.into()).is_some_and(|it| it.fields.is_active());
         drop(view);
         if !is_known || fetch == DivergentFetch::Reset {
-            let change = KafkaChange::NoteDivergence(broker, fetch);
+            let change = Command::NoteDivergence(broker, fetch);
             self.service.write_for_kafka(&change, WriteOptions::default()).await?;
         } else if is_active {
             // Its heartbeats may go to another address. It runs, and would not hear of a fencing.

@@ -11,7 +11,7 @@ use super::protocol::code;
 use super::protocol::security::acl;
 use super::session::Call;
 use crate::env::Env;
-use crate::kraft::metadata::{ELR_VERSION, KafkaChange, UpdateFeature};
+use crate::kraft::metadata::{Command, ELR_VERSION, UpdateFeature};
 use crate::quote::quoted;
 
 fn update(update: &FeatureUpdate) -> Result<UpdateFeature, Fault> {
@@ -48,7 +48,7 @@ impl<E: Env> Front<E> {
                 .values()
                 .filter(|it| has_elr || (it.name.as_str(), it.level) != (ELR_VERSION, 0));
             let updates = updates.map(|it| update(it)).collect::<Result<_, _>>()?;
-            self.write(KafkaChange::UpdateFeatures(updates), request.validate_only).await
+            self.write(Command::UpdateFeatures(updates), request.validate_only).await
         };
         let updated = updated.await.map_err(|fault| match fault.code {
             code::UNSUPPORTED_VERSION => Fault { code: code::INVALID_UPDATE_VERSION, ..fault },

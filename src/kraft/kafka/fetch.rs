@@ -25,7 +25,7 @@ use super::sight::seal::Stop;
 use crate::env::{Env, rt};
 use crate::http::sharing::step_aside;
 use crate::kraft::metadata::{
-    BrokerId, BrokerStatus, KafkaChange, KafkaMode, RecordOffset, State, Timestamp,
+    BrokerId, BrokerStatus, Command, KafkaMode, RecordOffset, State, Timestamp,
 };
 use crate::kraft::service::WriteOptions;
 use crate::probe::{buggify, sometimes};
@@ -314,7 +314,7 @@ impl<E: Env> Front<E> {
             || view.state.brokers_to_restart().any(|id| id == running.broker_id)
             || self
                 .service
-                .write_for_kafka(&KafkaChange::NoteSnapshot(running.uuid), WriteOptions::default())
+                .write_for_kafka(&Command::NoteSnapshot(running.uuid), WriteOptions::default())
                 .await
                 .is_ok()
     }
@@ -326,7 +326,7 @@ impl<E: Env> Front<E> {
             now.filter(|now| !checked(broker).is_some_and(|id| now.view.state.has_diverged(id)));
         let is_stray = now.is_some_and(|now| self.strays.beat(broker, now.epoch, rt::now::<E>()));
         // A later heartbeat repeats a failed change.
-        if is_stray && self.write(KafkaChange::RaiseEpoch, false).await.is_ok() {
+        if is_stray && self.write(Command::RaiseEpoch, false).await.is_ok() {
             let text = format_args!(
                 "broker {broker} sends heartbeats, but fetches no metadata, so the epoch was \
                  raised; list every node in its controller.quorum.bootstrap.servers"

@@ -1,14 +1,14 @@
 //! A state in Kafka mode, for tests.
 
 use crate::kraft::metadata::{
-    KafkaChange, KafkaClusterId, LeaderEpoch, PartitionEpoch, PartitionRecord, Stamped, State,
+    Command, KafkaClusterId, LeaderEpoch, PartitionEpoch, PartitionRecord, Stamped, State,
     Timestamp, TopicRecord, Uuid,
 };
 use crate::machine::{Extension, Progress};
 
 pub(super) fn empty() -> State {
     let (mut state, cluster_id) = (State::new(), KafkaClusterId::of(Uuid::from_u128(7)));
-    let enable = KafkaChange::Enable { cluster_id, only_if_unused: true };
+    let enable = Command::Enable { cluster_id, only_if_unused: true };
     assert!(matches!(enable.begin(&mut state, Timestamp::from_micros(1)), Progress::Done(Ok(_))));
     state
 }

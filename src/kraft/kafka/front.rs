@@ -20,7 +20,7 @@ use super::snapshots::Snapshots;
 use super::strays::Strays;
 use super::voters::Voters;
 use crate::env::{Env, rt};
-use crate::kraft::metadata::{KafkaChange, KafkaController, Record};
+use crate::kraft::metadata::{Command, KafkaController, Record};
 use crate::kraft::service::{Service, View, WriteOptions};
 use crate::metrics::Latency;
 use crate::node::Consistency;
@@ -141,7 +141,7 @@ impl<E: Env> Front<E> {
     /// Makes `change`, or only checks it.
     pub(super) async fn write(
         &self,
-        change: KafkaChange,
+        change: Command,
         validate_only: bool,
     ) -> Result<Record, Fault> {
         self.lead()?;

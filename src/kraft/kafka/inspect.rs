@@ -9,7 +9,7 @@ use super::protocol::batch::EncodedRecord;
 use super::protocol::records::LogRecord;
 use super::{render, snapshots};
 use crate::codec::DecodeError;
-use crate::kraft::metadata::{Change, KafkaChange, State, Uuid};
+use crate::kraft::metadata::{Change, Command, State, Uuid};
 use crate::machine::command::{self, Label};
 use crate::machine::{Machine, Proposal};
 
@@ -21,7 +21,7 @@ pub enum Proposed {
     /// A released command.
     Plain(Change),
     /// A command of Kafka mode.
-    Kafka(KafkaChange),
+    Kafka(Command),
     /// The first command after a restore or a recovery.
     Resume,
 }
@@ -33,8 +33,8 @@ impl Proposed {
         Ok(match Label::of(bytes) {
             Some(Label::Resume { .. }) => Self::Resume,
             Some(Label::Extension(version)) => {
-                match command::decode_extension(version, bytes, KafkaChange::read)?.0 {
-                    KafkaChange::Plain(change) => Self::Plain(change),
+                match command::decode_extension(version, bytes, Command::read)?.0 {
+                    Command::Plain(change) => Self::Plain(change),
                     change => Self::Kafka(change),
                 }
             }

@@ -21,8 +21,8 @@ use super::session::Call;
 use super::topics::topic_id;
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{
-    AlterPartition, BrokerId, BrokerRef, Change, ElectLeaders, Election, Incarnation, IsrMember,
-    KafkaChange, PartitionId, ReassignPartition, Record, RecordOffset, State, Uuid,
+    AlterPartition, BrokerId, BrokerRef, Change, Command, ElectLeaders, Election, Incarnation,
+    IsrMember, PartitionId, ReassignPartition, Record, RecordOffset, State, Uuid,
 };
 use crate::kraft::service::ComparedPartitions;
 use crate::node::Consistency;
@@ -135,7 +135,7 @@ impl<E: Env> Front<E> {
     ) -> Result<IsrResult, Fault> {
         let change = isr_change(sender, topic, change)?;
         let Record::Partition(record) =
-            self.write(KafkaChange::Trusted(Change::AlterPartition(change)), false).await?
+            self.write(Command::Trusted(Change::AlterPartition(change)), false).await?
         else {
             return Err(Fault::new(code::UNKNOWN_SERVER_ERROR, "the answer is no partition"));
         };
@@ -186,7 +186,7 @@ impl<E: Env> Front<E> {
                 let partitions = vec![find(&view.state, &name, index)?];
                 let change = match compared {
                     Some(it) => it.as_ref().map_err(Fault::clone)?.election(partitions),
-                    None => KafkaChange::Trusted(Change::ElectLeaders(ElectLeaders {
+                    None => Command::Trusted(Change::ElectLeaders(ElectLeaders {
                         partitions,
                         election,
                     })),
@@ -237,9 +237,9 @@ impl<E: Env> Front<E> {
                     replicas: wish.replicas.as_deref().map(replicas).transpose()?,
                 };
                 let change = if allows_other_factor {
-                    KafkaChange::Trusted(Change::ReassignPartition(change))
+                    Command::Trusted(Change::ReassignPartition(change))
                 } else {
-                    KafkaChange::ReassignEqually(change)
+                    Command::ReassignEqually(change)
                 };
                 self.write(change, false).await
             };

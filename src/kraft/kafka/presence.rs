@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::front::{Front, Trouble};
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{
-    Fallbacks, KafkaChange, KafkaMode, RecordOffset, RejectionCode, State, Switch,
+    Command, Fallbacks, KafkaMode, RecordOffset, RejectionCode, State, Switch,
 };
 use crate::kraft::service::{ServiceError, WriteOptions};
 
@@ -60,7 +60,7 @@ impl<E: Env> Front<E> {
             let Some(change) = change else { continue };
             match (self.service.write_for_kafka(&change, WriteOptions::default()).await, change) {
                 (Ok(_), _) => pause = FIRST_INTERVAL,
-                (Err(ServiceError::Rejected(refusal)), KafkaChange::Announce(_))
+                (Err(ServiceError::Rejected(refusal)), Command::Announce(_))
                     if refusal.code != RejectionCode::NotInControl =>
                 {
                     return format!("{refusal}; check --kafka-id-offset");
@@ -95,9 +95,9 @@ impl<E: Env> Front<E> {
     }
 
     /// The change that turns Kafka mode on, if a node may do that by itself.
-    fn first_change(&self, state: &State) -> Option<KafkaChange> {
+    fn first_change(&self, state: &State) -> Option<Command> {
         if !self.options.shadow.is_empty() {
-            return Some(KafkaChange::Switch { turn: 0, step: Switch::Shadow });
+            return Some(Command::Switch { turn: 0, step: Switch::Shadow });
         }
         if !state.is_unused() || state.kafka_obstacles().next().is_some() {
             let text = "this cluster has metadata from before --kafka; it serves Kafka's \
@@ -109,20 +109,20 @@ impl<E: Env> Front<E> {
         let given = Fallbacks::choose(&self.options.properties).0;
         if self.options.release.is_some() && state.fallbacks().given.is_empty() && !given.is_empty()
         {
-            return Some(KafkaChange::NoteSettings(Fallbacks { given, ..Fallbacks::default() }));
+            return Some(Command::NoteSettings(Fallbacks { given, ..Fallbacks::default() }));
         }
         self.service.founding(true).ok()
     }
 
     /// The next change that brings the controllers in line with the members.
-    fn due_change(&self, kafka: &KafkaMode) -> Option<KafkaChange> {
+    fn due_change(&self, kafka: &KafkaMode) -> Option<Command> {
         if !kafka.controllers().any(|known| *known == self.own) {
-            return Some(KafkaChange::Announce(self.own.clone()));
+            return Some(Command::Announce(self.own.clone()));
         }
         let status = self.service.node().status();
         let leader = status.leader?;
         let mut nodes = kafka.controllers().map(|known| known.node);
         let left = nodes.find(|node| status.nodes.iter().all(|member| member.id != *node));
-        left.filter(|_| leader == status.node).map(KafkaChange::Retire)
+        left.filter(|_| leader == status.node).map(Command::Retire)
     }
 }

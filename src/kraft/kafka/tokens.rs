@@ -17,7 +17,7 @@ use super::protocol::tokens::{
 use super::session::{ANONYMOUS, Call};
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{
-    DelegationToken, KafkaChange, KafkaClusterId, KafkaMode, State, TokenPeriod,
+    Command, DelegationToken, KafkaClusterId, KafkaMode, State, TokenPeriod,
 };
 
 /// The setting for the whole life of a token.
@@ -122,7 +122,7 @@ impl<E: Env> Front<E> {
             expires_ms,
             expires_max_ms,
         };
-        self.write(KafkaChange::CreateToken(token), false).await?;
+        self.write(Command::CreateToken(token), false).await?;
         let hmac = signer.chain_update(&id).finalize().into_bytes().to_vec().into();
         Ok(CreateDelegationTokenResponse {
             issued_ms,
@@ -178,7 +178,7 @@ impl<E: Env> Front<E> {
             drop(view);
             let now_ms = wall_clock_ms(self.service.node().env());
             let (id, caller) = (token.id.clone(), call.principal.to_owned());
-            self.write(KafkaChange::AlterToken { id, caller, now_ms, change }, false).await?;
+            self.write(Command::AlterToken { id, caller, now_ms, change }, false).await?;
             let (TokenPeriod::Renew(period_ms) | TokenPeriod::Expire(period_ms)) = change;
             Ok::<_, Fault>(if period_ms < 0 {
                 now_ms

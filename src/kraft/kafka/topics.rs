@@ -22,7 +22,7 @@ use crate::http::sharing::step_aside;
 use crate::kraft::api::{self, CreateTopicRequest, Replicas};
 use crate::kraft::metadata::limits::PARTITIONS_CREATED_MAX;
 use crate::kraft::metadata::{
-    Change, ConfigDefinition, ConfigResource, ConfigSource, DeleteTopic, KafkaChange, PartitionId,
+    Change, Command, ConfigDefinition, ConfigResource, ConfigSource, DeleteTopic, PartitionId,
     Record, ResourceType, State, Uuid,
 };
 use crate::kraft::service::WriteOptions;
@@ -330,7 +330,7 @@ impl<E: Env> Front<E> {
     }
 
     async fn delete_topic(&self, topic: Uuid, meter: &Meter<'_, E>) -> Result<(), Fault> {
-        let change = KafkaChange::Trusted(Change::DeleteTopic(DeleteTopic { topic }));
+        let change = Command::Trusted(Change::DeleteTopic(DeleteTopic { topic }));
         if meter.has_quota() {
             self.write(change.clone(), true).await?;
             meter.charge(size(&self.lead()?.state, topic).await)?;

@@ -2,12 +2,14 @@
 
 use std::borrow::Borrow;
 
-use super::decide::{PART_PARTITIONS, Reply, decide, decide_after_search, mend};
+use super::decide::{
+    Decision, PART_PARTITIONS, Reply, decide, decide_after_search, decide_plain, mend,
+};
 use super::rules::{Rule, Rules, VERSION};
 use super::state::{State, kraft_version};
 use super::{
-    Change, ClientResource, Founding, KafkaChange, KafkaResource, Layout, Op, Order, Parcel, Phase,
-    Position, Record, Rejection, RejectionCode, ScramMechanism, Signed, Switch, Timestamp,
+    Change, ClientResource, Command, KafkaResource, Layout, Parcel, Phase, Position, Record,
+    Rejection, RejectionCode, ScramMechanism, Signed, Switch, Timestamp,
 };
 use crate::audit::Author;
 use crate::codec::{DecodeError, Parts};
@@ -39,22 +41,27 @@ impl State {
     ///
     /// When the command would be refused.
     pub fn preview(&self, now: Timestamp, change: &Change) -> Outcome {
-        self.preview_order(now, change.into())
+        decide_plain(self, now, change).map(|decision| released(decision.into_answer(), now))
     }
 
     /// Like [`preview`](Self::preview), for any command.
-    pub(crate) fn preview_order(&self, now: Timestamp, order: Order<'_>) -> Outcome {
-        decide(self, now, order).map(|decision| released(decision.into_answer(), now))
+    pub(crate) fn preview_command(&self, now: Timestamp, command: &Command) -> Outcome {
+        decide(self, now, command).map(|decision| released(decision.into_answer(), now))
     }
 
     /// Begins to turn Kafka mode on. The search for obstacles reads the whole state, in parts.
-    fn begin_enabling(&mut self, now: Timestamp, founding: Founding) -> Progress<Self> {
+    fn begin_enabling(
+        &mut self,
+        now: Timestamp,
+        cluster_id: String,
+        level: Option<u16>,
+    ) -> Progress<Self> {
         let mut findings = self.kafka_findings().peekable();
         let size = if buggify!("obstacles are sought in tiny parts") { 1 } else { PART_FINDINGS };
         let mut part = move |state: &mut Self| {
             let obstacle = findings.by_ref().take(size).flatten().next();
             (obstacle.is_some() || findings.peek().is_none()).then(|| {
-                decide_after_search(state, now, &founding, obstacle)
+                decide_after_search(state, now, &cluster_id, level, obstacle)
                     .map(|it| released(it.take_all(state, now), now))
             })
         };
@@ -86,11 +93,17 @@ impl State {
     fn begin_as(
         &mut self,
         now: Timestamp,
-        order: Order<'_>,
+        command: &Command,
         author: Option<&Author>,
     ) -> Progress<Self> {
-        self.open_event(&order.op, author.map(Author::borrowed));
-        match self.carry_out(now, order) {
+        self.open_event(command, author.map(Author::borrowed));
+        let progress = self.carry_out(now, command);
+        self.closing_event(now, progress)
+    }
+
+    /// Lets the last part of a command close the open event.
+    fn closing_event(&mut self, now: Timestamp, progress: Progress<Self>) -> Progress<Self> {
+        match progress {
             Progress::Done(outcome) => {
                 self.close_event(now, outcome.is_ok());
                 Progress::Done(outcome)
@@ -102,21 +115,34 @@ impl State {
     }
 
     /// Applies the first part of a command.
-    fn carry_out(&mut self, now: Timestamp, order: Order<'_>) -> Progress<Self> {
-        if let Op::Enable(founding) = &order.op
-            && !founding.only_if_unused
-            && self.kafka.is_none()
-        {
-            return self.begin_enabling(now, founding.clone());
+    fn carry_out(&mut self, now: Timestamp, command: &Command) -> Progress<Self> {
+        match command {
+            Command::Enable { cluster_id, only_if_unused: false } if self.kafka.is_none() => {
+                self.begin_enabling(now, cluster_id.to_string(), None)
+            }
+            Command::Found { cluster_id, level, only_if_unused: false } if self.kafka.is_none() => {
+                self.begin_enabling(now, cluster_id.clone(), *level)
+            }
+            Command::Switch { step: Switch::Inherit { snapshot, parcel, .. }, .. } => {
+                match decide(self, now, command) {
+                    Ok(_) => self.begin_inheriting(now, *snapshot, parcel),
+                    Err(rejection) => Progress::Done(Err(rejection)),
+                }
+            }
+            _ => self.begin_decided(now, decide(self, now, command)),
         }
-        let switch = if let Op::Switch(_, step) = order.op { Some(step) } else { None };
-        let mut decision = match decide(self, now, order) {
+    }
+
+    /// Applies the first part of a decision.
+    fn begin_decided(
+        &mut self,
+        now: Timestamp,
+        decided: Result<Decision, Rejection>,
+    ) -> Progress<Self> {
+        let mut decision = match decided {
             Ok(decision) => decision,
             Err(rejection) => return Progress::Done(Err(rejection)),
         };
-        if let Some(Switch::Inherit { snapshot, parcel, .. }) = switch {
-            return self.begin_inheriting(now, *snapshot, parcel);
-        }
         // Simulated commands are small, so only a tiny part splits them. Each node may choose its
         // own size, because the size must not change the result.
         let part = if buggify!("a command is applied in tiny parts") { 1 } else { PART_PARTITIONS };
@@ -129,7 +155,7 @@ impl State {
     }
 }
 
-impl Extension<State> for KafkaChange {
+impl Extension<State> for Command {
     /// Version 2 is released. So each pattern names every field, and every variant of a nested
     /// enum that can grow. An addition then does not compile until it has its version here.
     fn version(&self) -> u32 {
@@ -181,7 +207,7 @@ impl Extension<State> for KafkaChange {
     }
 
     fn begin(&self, state: &mut State, now: Timestamp) -> Progress<State> {
-        state.begin_as(now, self.into(), None)
+        state.begin_as(now, self, None)
     }
 
     fn is_brief(&self, state: &State) -> bool {
@@ -195,7 +221,7 @@ impl Extension<State> for KafkaChange {
 
 impl<C, A> Extension<State> for Signed<C, A>
 where
-    C: Borrow<KafkaChange> + Send + Sync,
+    C: Borrow<Command> + Send + Sync,
     A: Borrow<Author> + Send + Sync,
 {
     fn version(&self) -> u32 {
@@ -203,7 +229,7 @@ where
     }
 
     fn begin(&self, state: &mut State, now: Timestamp) -> Progress<State> {
-        state.begin_as(now, self.0.borrow().into(), Some(self.1.borrow()))
+        state.begin_as(now, self.0.borrow(), Some(self.1.borrow()))
     }
 
     fn is_brief(&self, state: &State) -> bool {
@@ -224,15 +250,17 @@ impl Machine for State {
 
     /// Never panics. A command that contradicts the state is refused.
     fn apply(&mut self, now: Timestamp, change: &Change) -> Outcome {
-        let order = Order::from(change);
-        self.open_event(&order.op, None);
-        let outcome = decide(self, now, order).map(|it| released(it.take_all(self, now), now));
+        self.open_change_event(change, None);
+        let outcome =
+            decide_plain(self, now, change).map(|it| released(it.take_all(self, now), now));
         self.close_event(now, outcome.is_ok());
         outcome
     }
 
     fn begin(&mut self, now: Timestamp, change: &Change) -> Progress<Self> {
-        self.begin_as(now, change.into(), None)
+        self.open_change_event(change, None);
+        let progress = self.begin_decided(now, decide_plain(self, now, change));
+        self.closing_event(now, progress)
     }
 
     fn is_brief(&self, change: &Change) -> bool {
@@ -253,7 +281,7 @@ impl Machine for State {
     }
 
     fn read_extension(parts: &mut Parts<'_>) -> Result<Box<dyn Extension<Self>>, DecodeError> {
-        Ok(match KafkaChange::read(parts)? {
+        Ok(match Command::read(parts)? {
             (change, Some(author)) => Box::new(Signed(change, author)),
             (change, None) => Box::new(change),
         })
@@ -321,7 +349,7 @@ impl Machine for State {
     }
 
     fn growth_bytes(&self, change: &Change) -> u64 {
-        self.estimated_growth(change) as u64
+        self.change_growth(change) as u64
     }
 
     fn check_invariants(&self, now: Timestamp) -> Result<(), String> {

@@ -7,13 +7,13 @@
 //! # How a command changes the state
 //!
 //! ```text
-//! Change | KafkaChange ─▶ Op ──decide──▶ Reply, [Entry] ──replay──▶ State and its log
-//!                                │ or
-//!                                └─────▶ Rejection
+//! Command ──decide──▶ Reply, [Entry] ──replay──▶ State and its log
+//!             │ or
+//!             └─────▶ Rejection
 //! ```
 //!
-//! 1. `decide` compares the operation with the state. The result is a [`Rejection`], or a reply and
-//!    a list of entries.
+//! 1. `decide` compares the command with the state. The result is a [`Rejection`], or a reply and
+//!    a list of entries. A bare [`Change`] has the effect of `Command::Plain`.
 //! 2. The state replays each entry. Every change of the state is described by an entry.
 //! 3. The inner types are private, and can grow. Callers get replies and entries as [`Record`]s.
 //!
@@ -84,6 +84,8 @@ mod view;
 
 pub use uuid::Uuid;
 
+#[cfg(feature = "inspect")]
+pub use self::command::Command as KafkaChange;
 pub use self::command::{
     AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, ConfigOperation,
     CreatePartition, CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Election,
@@ -91,10 +93,8 @@ pub use self::command::{
     RegisterBroker, RegisterProducer, Session, UnregisterBroker, UpdateBroker, UpdateFeature,
 };
 pub(crate) use self::command::{
-    BrokerChange, Fact, Inherited, Original, Parcel, PartitionChange, Piece,
+    BrokerChange, Fact, Inherited, Original, Parcel, PartitionChange, Piece, Signed,
 };
-use self::command::{Founding, Note, Op};
-pub(crate) use self::command::{Order, Signed};
 pub use self::config::{
     ConfigDefinition, ConfigDescription, ConfigSource, ConfigType, config_definition,
     config_definitions,
@@ -138,8 +138,8 @@ pub(crate) use self::view::{Census, Forecast, Mandate, Racks, Vacancy};
 #[cfg(not(feature = "inspect"))]
 pub(crate) use self::{
     command::{
-        ChosenLeader, ChosenLeaders, Claim, DivergentFetch, ElectionCause, Fallbacks, Harm,
-        HealChange, HealSettings, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaChange,
+        ChosenLeader, ChosenLeaders, Claim, Command, DivergentFetch, ElectionCause, Fallbacks,
+        Harm, HealChange, HealSettings, JobChange, JobGoal, JobMove, JobOutlook, JobPace,
         KafkaResource, KafkaVoter, LogEnd, Position, ReplicaDirectory, Revival, ScopedGoal, Switch,
         TokenPeriod,
     },
@@ -148,8 +148,8 @@ pub(crate) use self::{
 #[cfg(feature = "inspect")]
 pub use self::{
     command::{
-        ChosenLeader, ChosenLeaders, Claim, DivergentFetch, ElectionCause, Fallbacks, Harm,
-        HealChange, HealSettings, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaChange,
+        ChosenLeader, ChosenLeaders, Claim, Command, DivergentFetch, ElectionCause, Fallbacks,
+        Harm, HealChange, HealSettings, JobChange, JobGoal, JobMove, JobOutlook, JobPace,
         KafkaResource, KafkaVoter, LogEnd, Position, ReplicaDirectory, Revival, ScopedGoal, Switch,
         TokenPeriod,
     },

@@ -14,9 +14,9 @@ use super::config::{config_definition, edit_list};
 use super::limits::{PARTITIONS_CREATED_MAX, REPLICAS_MAX};
 use super::state::State;
 use super::{
-    Acl, AlterConfigs, BrokerRef, BrokerStatus, ConfigChange, ConfigName, ConfigOperation,
-    ConfigRecord, ConfigResource, ConfigValue, CreatePartitions, CreateTopic, FeatureName,
-    KafkaResource, Layout, Listener, Op, Order, PartitionId, PartitionRecord, ReassignPartition,
+    Acl, AlterConfigs, BrokerRef, BrokerStatus, Change, Command, ConfigChange, ConfigName,
+    ConfigOperation, ConfigRecord, ConfigResource, ConfigValue, CreatePartitions, CreateTopic,
+    FeatureName, KafkaResource, Layout, Listener, PartitionId, PartitionRecord, ReassignPartition,
     RegisterBroker, RegisterBrokerRecord, SecurityRecord, UpdateBroker, Uuid,
 };
 
@@ -116,38 +116,26 @@ impl State {
             })
     }
 
-    /// The most that `change` adds to [`estimated_bytes`](Self::estimated_bytes).
-    pub(super) fn estimated_growth<'a>(&self, change: impl Into<Order<'a>>) -> usize {
+    /// The most that `command` adds to [`estimated_bytes`](Self::estimated_bytes).
+    pub(super) fn estimated_growth(&self, command: &Command) -> usize {
         let security = self.kafka().map(|kafka| &kafka.security);
-        match change.into().op {
-            Op::RegisterBroker(broker, _) => self.registration_growth(broker),
-            Op::UpdateBroker(update) => self.update_growth(update),
-            Op::CreateTopic(topic) => self.topic_growth(topic),
-            Op::CreatePartitions(more) => self.partitions_growth(more),
-            Op::CreatePartition(partition) => {
-                let moves = !partition.adding.is_empty() || !partition.removing.is_empty();
-                partitions_bytes(1, partition.replicas.len())
-                    + usize::from(moves) * REASSIGNMENT_BYTES
+        match command {
+            Command::Plain(change) | Command::Trusted(change) => self.change_growth(change),
+            Command::Register { broker, .. } => self.registration_growth(broker),
+            Command::ReassignEqually(reassign) => self.reassignment_growth(reassign),
+            Command::AlterConfigs { resource, changes, is_whole }
+            | Command::ForwardConfigs { resource, changes, is_whole } => {
+                self.configs_growth(resource, changes, *is_whole)
             }
-            Op::ReassignPartition(reassign) | Op::ReassignEqually(reassign) => {
-                self.reassignment_growth(reassign)
-            }
-            Op::RegisterProducer(_) => PRODUCER_BYTES,
-            Op::AlterConfigs(AlterConfigs { resource, changes }) => {
-                self.configs_growth(&KafkaResource::Cluster(resource.clone()), changes, false)
-            }
-            Op::AlterAnyConfigs { resource, changes, is_whole, .. } => {
-                self.configs_growth(resource, changes, is_whole)
-            }
-            Op::AlterAcls { acls, exist } => {
+            Command::AlterAcls { acls, exist } => {
                 let is_new = |acl: &&Acl| {
                     let known = security.and_then(|it| it.acls_named(acl.resource_type, &acl.name));
-                    exist && !known.is_some_and(|known| known.contains_key(*acl))
+                    *exist && !known.is_some_and(|known| known.contains_key(*acl))
                 };
                 let bytes = |acl| SecurityRecord::bytes_of(&(acl, Uuid::nil()));
                 acls.iter().filter(is_new).map(bytes).sum()
             }
-            Op::AlterScram(user, changes) => {
+            Command::AlterScram { user, changes } => {
                 // A new password may come with a longer salt, and for both mechanisms.
                 let has = |kind| {
                     security.is_some_and(|it| it.scram.contains_key(&(user.to_owned(), kind)))
@@ -158,7 +146,7 @@ impl State {
                 let set = changes.iter().filter(|(_, keys)| keys.is_some());
                 set.map(|change| SecurityRecord::bytes_of(&(user, change))).sum()
             }
-            Op::AlterQuotas(entity, changes) => {
+            Command::AlterQuotas { entity, changes } => {
                 let has = |name: &String| {
                     security
                         .is_some_and(|it| it.quotas.contains_key(&(entity.clone(), name.clone())))
@@ -166,38 +154,64 @@ impl State {
                 let new = changes.iter().filter(|(name, bits)| bits.is_some() && !has(name));
                 new.map(|change| SecurityRecord::bytes_of(&(entity, change))).sum()
             }
-            Op::CreateToken(token) => SecurityRecord::bytes_of(&(&token.id, token)),
-            Op::RegisterController(it) => {
+            Command::CreateToken(token) => SecurityRecord::bytes_of(&(&token.id, token)),
+            Command::RegisterController(it) => {
                 let is_known =
                     self.kafka().is_some_and(|kafka| kafka.registered.contains_key(&it.id));
                 if is_known { 0 } else { SecurityRecord::bytes_of(it) }
             }
-            Op::Cordon(..)
-            | Op::Repair(_)
-            | Op::InstallLeaders(_)
-            | Op::NoteDivergence(..)
-            | Op::UnregisterController(_)
-            | Op::AlterToken { .. }
-            | Op::SweepTokens(_)
-            | Op::Idle
-            | Op::Job(_)
-            | Op::Note(_)
-            | Op::Switch(..)
-            | Op::Enable(_)
-            | Op::Announce(_)
-            | Op::Retire(_)
-            | Op::FailDirectories(..)
-            | Op::AssignDirectories(..)
-            | Op::UpdateFeatures(_)
-            | Op::UnregisterBroker(_)
-            | Op::DeleteTopic(_)
-            | Op::FenceBroker(_)
-            | Op::UnfenceBroker(_)
-            | Op::BeginShutdown(_)
-            | Op::AlterPartition(_)
-            | Op::ElectLeaders(_)
-            | Op::AllocateProducerIds(_)
-            | Op::UpdateFeature(_) => 0,
+            Command::Cordon { .. }
+            | Command::Repair(_)
+            | Command::InstallLeaders(_)
+            | Command::NoteDivergence(..)
+            | Command::UnregisterController(_)
+            | Command::AlterToken { .. }
+            | Command::SweepTokens { .. }
+            | Command::Idle
+            | Command::Job(_)
+            | Command::RaiseEpoch
+            | Command::NoteSnapshot(_)
+            | Command::NoteSettings(_)
+            | Command::NoteSilences(_)
+            | Command::NoteUnreached(_)
+            | Command::AlterGuardRails(_)
+            | Command::Switch { .. }
+            | Command::Enable { .. }
+            | Command::Found { .. }
+            | Command::Announce(_)
+            | Command::Retire(_)
+            | Command::FailDirectories { .. }
+            | Command::AssignDirectories { .. }
+            | Command::UpdateFeatures(_) => 0,
+        }
+    }
+
+    /// Like [`estimated_growth`](Self::estimated_growth), for a bare change.
+    pub(super) fn change_growth(&self, change: &Change) -> usize {
+        match change {
+            Change::RegisterBroker(broker) => self.registration_growth(broker),
+            Change::UpdateBroker(update) => self.update_growth(update),
+            Change::CreateTopic(topic) => self.topic_growth(topic),
+            Change::CreatePartitions(more) => self.partitions_growth(more),
+            Change::CreatePartition(partition) => {
+                let moves = !partition.adding.is_empty() || !partition.removing.is_empty();
+                partitions_bytes(1, partition.replicas.len())
+                    + usize::from(moves) * REASSIGNMENT_BYTES
+            }
+            Change::ReassignPartition(reassign) => self.reassignment_growth(reassign),
+            Change::RegisterProducer(_) => PRODUCER_BYTES,
+            Change::AlterConfigs(AlterConfigs { resource, changes }) => {
+                self.configs_growth(&KafkaResource::Cluster(resource.clone()), changes, false)
+            }
+            Change::UnregisterBroker(_)
+            | Change::DeleteTopic(_)
+            | Change::FenceBroker(_)
+            | Change::UnfenceBroker(_)
+            | Change::BeginShutdown(_)
+            | Change::AlterPartition(_)
+            | Change::ElectLeaders(_)
+            | Change::AllocateProducerIds(_)
+            | Change::UpdateFeature(_) => 0,
         }
     }
 
@@ -376,7 +390,7 @@ mod tests {
 
     /// Applies `change`. Returns the declared growth, and the sizes before and after.
     fn apply(state: &mut State, change: &Change) -> [usize; 3] {
-        let (growth, before) = (state.estimated_growth(change), state.estimated_bytes());
+        let (growth, before) = (state.change_growth(change), state.estimated_bytes());
         let now = Timestamp::from_micros(state.last_change().micros() + 1);
         state.apply(now, change).unwrap();
         [growth, before, state.estimated_bytes()]
@@ -437,7 +451,7 @@ mod tests {
 
     #[test]
     fn ten_million_partitions_fit_into_the_default_quota() {
-        let topics = 100_000 * State::new().estimated_growth(&create(100, 3));
+        let topics = 100_000 * State::new().change_growth(&create(100, 3));
         assert!((topics as u64) < QUOTA_BYTES, "{topics}");
     }
 }

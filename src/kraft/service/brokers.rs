@@ -75,7 +75,7 @@ impl<E: Env> Service<E> {
             rack_id: request.rack_id.unwrap_or_default(),
             session,
         });
-        self.write_by(&deadline, &change, options).await
+        self.write_by(&deadline, change, options).await
     }
 
     /// Changes a broker, and raises its epoch.

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::deadline::Deadline;
 use super::plans::BRIEF_PATIENCE;
-use super::signing::Command;
 use super::{Service, ServiceError, View, WriteOptions};
 use crate::env::Env;
 use crate::kraft::api::{
@@ -12,7 +11,7 @@ use crate::kraft::api::{
 };
 use crate::kraft::controller::{Comparer, Comparison};
 use crate::kraft::metadata::{
-    BrokerId, ChosenLeaders, ElectionCause, KafkaChange, PartitionKey, Record, Rejection,
+    BrokerId, ChosenLeaders, Command, ElectionCause, PartitionKey, Record, Rejection,
     RejectionCode, State, Timestamp,
 };
 use crate::node::{Consistency, ProposeError, ReadError};
@@ -27,9 +26,9 @@ pub(crate) struct ComparedPartitions {
 
 impl ComparedPartitions {
     /// The command that elects the newest logs of `partitions`.
-    pub(crate) fn election(&self, partitions: Vec<PartitionKey>) -> KafkaChange {
+    pub(crate) fn election(&self, partitions: Vec<PartitionKey>) -> Command {
         let choices = partitions.iter().filter_map(|key| self.all.get(key)?.choice()).collect();
-        KafkaChange::InstallLeaders(ChosenLeaders {
+        Command::InstallLeaders(ChosenLeaders {
             cause: ElectionCause::Request(partitions),
             asked: self.asked,
             choices,
@@ -85,16 +84,16 @@ impl<E: Env> Service<E> {
     async fn install(
         &self,
         view: View<E>,
-        change: &KafkaChange,
+        change: &Command,
         options: WriteOptions,
         deadline: &Deadline<E>,
     ) -> Result<Record, ServiceError> {
         if options.validate_only {
-            self.audit_check(Command::Kafka(change));
-            return Ok(view.state.preview_order(view.state.last_stamp(), change.into())?);
+            self.audit_check(change);
+            return Ok(view.state.preview_command(view.state.last_stamp(), change)?);
         }
         drop(view);
-        self.propose(Command::Kafka(change), options.idempotency, deadline).await
+        self.propose(change, options.idempotency, deadline).await
     }
 
     /// Holds unclean elections, or only shows their choices.
@@ -137,7 +136,7 @@ impl<E: Env> Service<E> {
         }
         if !choices.is_empty() {
             let cause = ElectionCause::Request(all.keys().copied().collect());
-            let change = KafkaChange::InstallLeaders(ChosenLeaders { cause, asked, choices });
+            let change = Command::InstallLeaders(ChosenLeaders { cause, asked, choices });
             self.install(view, &change, WriteOptions::new(None, validate_only), &deadline).await?;
             if !validate_only {
                 self.note_skipped(&mut partitions, &deadline).await?;

@@ -2,14 +2,13 @@
 
 use super::deadline::Deadline;
 use super::migration::status;
-use super::signing::Command;
 use super::{Service, ServiceError, WriteOptions};
 use crate::env::Env;
 use crate::http::sharing::step_aside;
 use crate::kraft::api::{HeartbeatAnswer, HeartbeatRequest, KafkaStatus};
 use crate::kraft::controller;
 use crate::kraft::metadata::{
-    BrokerId, Change, Incarnation, KafkaChange, KafkaClusterId, KafkaMode, Record, RecordOffset,
+    BrokerId, Change, Command, Incarnation, KafkaClusterId, KafkaMode, Record, RecordOffset,
     RegisterBroker, Rejection, RejectionCode, State, Switch, Uuid, level,
 };
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
@@ -70,7 +69,7 @@ impl<E: Env> Service<E> {
     }
 
     /// The command by which this node would turn Kafka mode on.
-    pub(crate) fn founding(&self, only_if_unused: bool) -> Result<KafkaChange, ServiceError> {
+    pub(crate) fn founding(&self, only_if_unused: bool) -> Result<Command, ServiceError> {
         let Some(KafkaListener { cluster_id, level }) = self.0.kafka_listener.lock().clone() else {
             let message = "this node has no listener for brokers; start every node with --kafka";
             return Err(Rejection::new(RejectionCode::KafkaModeOff, message).into());
@@ -81,24 +80,24 @@ impl<E: Env> Service<E> {
         let text = cluster_id.or(chosen.map(|id| id.to_string())).ok_or(ReadError::Starting)?;
         Ok(match (text.parse(), level) {
             // Version 2 has only this command.
-            (Ok(cluster_id), None) => KafkaChange::Enable { cluster_id, only_if_unused },
-            _ => KafkaChange::Found { cluster_id: text, level, only_if_unused },
+            (Ok(cluster_id), None) => Command::Enable { cluster_id, only_if_unused },
+            _ => Command::Found { cluster_id: text, level, only_if_unused },
         })
     }
 
     /// Makes `change`, or only checks it.
     pub(crate) async fn write_for_kafka(
         &self,
-        change: &KafkaChange,
+        change: &Command,
         options: WriteOptions,
     ) -> Result<Record, ServiceError> {
         if options.validate_only {
-            self.audit_check(Command::Kafka(change));
+            self.audit_check(change);
             let state = &self.read(Consistency::Linearizable).await?.state;
             step_aside(true).await;
-            return Ok(state.preview_order(state.last_stamp(), change.into())?);
+            return Ok(state.preview_command(state.last_stamp(), change)?);
         }
-        self.propose(Command::Kafka(change), options.idempotency, &Deadline::from_now()).await
+        self.propose(change, options.idempotency, &Deadline::from_now()).await
     }
 
     /// Registers a Kafka broker. It replaces an incarnation whose session is over, or that is from
@@ -122,7 +121,7 @@ impl<E: Env> Service<E> {
         let live = live.map(|it| Incarnation { broker_id, broker_epoch: it.fields.broker_epoch });
         let replaces = match live.filter(|live| is_from_lost_history(state, *live)) {
             Some(lost) => {
-                self.write_by(&deadline, &Change::FenceBroker(lost), WriteOptions::default())
+                self.write_by(&deadline, Change::FenceBroker(lost), WriteOptions::default())
                     .await?;
                 Some(lost.broker_epoch)
             }
@@ -132,9 +131,9 @@ impl<E: Env> Service<E> {
             session.replaces = replaces;
         }
         let change = if state.has_kafka_levels() {
-            KafkaChange::Register { broker, previous_epoch }
+            Command::Register { broker, previous_epoch }
         } else {
-            KafkaChange::Trusted(Change::RegisterBroker(broker))
+            Command::Trusted(Change::RegisterBroker(broker))
         };
         self.write_for_kafka(&change, WriteOptions::default()).await
     }
@@ -147,7 +146,7 @@ impl<E: Env> Service<E> {
             return Ok(());
         };
         let (turn, step) = (kafka.succession.turn, Switch::Arrive(broker));
-        self.write_for_kafka(&KafkaChange::Switch { turn, step }, WriteOptions::default())
+        self.write_for_kafka(&Command::Switch { turn, step }, WriteOptions::default())
             .await
             .map(drop)
     }
@@ -174,7 +173,7 @@ impl<E: Env> Service<E> {
         let directories: Vec<_> = failed.into_iter().filter(is_news).collect();
         // The directories fail first, so that an unfenced broker is not elected in them.
         if !directories.is_empty() {
-            let change = KafkaChange::FailDirectories { broker, directories };
+            let change = Command::FailDirectories { broker, directories };
             self.write_for_kafka(&change, WriteOptions::default()).await?;
             tracing::warn!(broker = %broker.broker_id, "a log directory of a broker has failed");
         }
@@ -184,7 +183,7 @@ impl<E: Env> Service<E> {
             if state.kafka().and_then(|it| it.cordoned_directories(broker.broker_id))
                 != Some(&directories)
             {
-                let change = KafkaChange::Cordon { broker, directories };
+                let change = Command::Cordon { broker, directories };
                 self.write_for_kafka(&change, WriteOptions::default()).await?;
             }
         }

@@ -4,7 +4,7 @@ use super::{Service, ServiceError, WriteOptions};
 use crate::env::{Env, rt};
 use crate::kraft::api::{AlterScramUserRequest, ScramUser};
 pub(crate) use crate::kraft::metadata::security::clients::SCRAM_ITERATIONS;
-use crate::kraft::metadata::{KafkaChange, ScramMechanism, State};
+use crate::kraft::metadata::{Command, ScramMechanism, State};
 use crate::node::ProposeError;
 
 /// Largest length of a name and of a password, in bytes.
@@ -62,6 +62,6 @@ impl<E: Env> Service<E> {
             changes.collect()
         });
         let changes = deriving.await.map_err(|_| ProposeError::Stopping)?;
-        self.write_for_kafka(&KafkaChange::AlterScram { user, changes }, options).await.map(drop)
+        self.write_for_kafka(&Command::AlterScram { user, changes }, options).await.map(drop)
     }
 }

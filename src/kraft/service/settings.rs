@@ -7,9 +7,9 @@ use crate::kraft::api::{
     RegisterProducerRequest, UpdateFeatureRequest,
 };
 use crate::kraft::metadata::{
-    AllocateProducerIds, AlterConfigs, Change, ConfigChange, ConfigOperation, ConfigResource,
-    GuardRailsChange, Incarnation, KafkaChange, Record, RegisterProducer, Rejection, RejectionCode,
-    ResourceName, ResourceType, UpdateFeature,
+    AllocateProducerIds, AlterConfigs, Change, Command, ConfigChange, ConfigOperation,
+    ConfigResource, GuardRailsChange, Incarnation, Record, RegisterProducer, Rejection,
+    RejectionCode, ResourceName, ResourceType, UpdateFeature,
 };
 use crate::machine::Extension;
 use crate::node::{Consistency, ProposeError};
@@ -81,7 +81,7 @@ impl<E: Env> Service<E> {
                 "send at least one of minReplicationFactor, maxPartitions, protect and unprotect";
             return Err(ServiceError::Invalid(reason.to_owned()));
         }
-        let change = KafkaChange::AlterGuardRails(change);
+        let change = Command::AlterGuardRails(change);
         if options.validate_only {
             let view = self.read_with_time(Consistency::Linearizable).await?;
             let (needed, active) = (change.version(), view.state.active_version().machine);

@@ -1,35 +1,20 @@
 //! Gives a command the author of the present request, and writes its line of the audit log.
 
-use std::borrow::Cow;
-
 use super::deadline::Deadline;
 use super::{Service, ServiceError};
 use crate::audit::{Line, Visit};
 use crate::env::Env;
 use crate::http::Problem;
-use crate::kraft::metadata::{
-    Change, KafkaChange, Order, Outcome, Record, Signed, State, Timestamp,
-};
+use crate::kraft::metadata::{Command, Outcome, Record, Signed, State, Timestamp};
 use crate::machine::IdempotencyKey;
 use crate::node::{ProposeError, warrant};
 
-/// A command in either of its stored forms.
-#[derive(Clone, Copy)]
-pub(super) enum Command<'a> {
-    Plain(&'a Change),
-    Kafka(&'a KafkaChange),
-}
-
 impl<E: Env> Service<E> {
     /// The line for `command`, if a request asks for it. `result` stands until it is replaced.
-    fn audit(&self, command: Command<'_>, result: &'static str) -> Option<Line> {
+    fn audit(&self, command: &Command, result: &'static str) -> Option<Line> {
         let visit = Visit::current()?;
-        let order: Order<'_> = match command {
-            Command::Plain(change) => change.into(),
-            Command::Kafka(change) => change.into(),
-        };
         let line = |state: &State| {
-            let subject = state.subject(&order.op)?;
+            let subject = state.subject(command)?;
             let (action, object) = (subject.action.as_str(), subject.object_text());
             Some(Line { visit, action, object, result, is_routine: subject.is_routine() })
         };
@@ -40,14 +25,14 @@ impl<E: Env> Service<E> {
     }
 
     /// Logs that a request has only checked `command`.
-    pub(super) fn audit_check(&self, command: Command<'_>) {
+    pub(super) fn audit_check(&self, command: &Command) {
         drop(self.audit(command, "only_validated"));
     }
 
     /// Replicates `command`. Every change that a request asks for takes this way.
     pub(super) async fn propose(
         &self,
-        command: Command<'_>,
+        command: &Command,
         key: Option<IdempotencyKey>,
         deadline: &Deadline<E>,
     ) -> Result<Record, ServiceError> {
@@ -68,7 +53,7 @@ impl<E: Env> Service<E> {
 
     async fn submit(
         &self,
-        command: Command<'_>,
+        command: &Command,
         visit: Option<&Visit>,
         key: Option<IdempotencyKey>,
         deadline: &Deadline<E>,
@@ -79,19 +64,16 @@ impl<E: Env> Service<E> {
             .image()
             .is_none_or(|it| it.state.keeps_history() || it.state.last_stamp() == Timestamp::ZERO);
         if let Some(visit) = visit.filter(|_| may_sign) {
-            let change = match command {
-                Command::Plain(change) => Cow::Owned(KafkaChange::Plain(change.clone())),
-                Command::Kafka(change) => Cow::Borrowed(change),
-            };
-            let signed = Signed(&*change, &visit.author);
+            let signed = Signed(command, &visit.author);
             match node.propose_extension(&signed, key.clone(), deadline.left()).await {
                 Err(ProposeError::TooNew { .. }) => {}
                 outcome => return outcome,
             }
         }
         match command {
+            // Without an author, a change is stored bare.
             Command::Plain(change) => node.propose(change, key, deadline.left()).await,
-            Command::Kafka(change) => node.propose_extension(change, key, deadline.left()).await,
+            _ => node.propose_extension(command, key, deadline.left()).await,
         }
     }
 }

@@ -114,7 +114,7 @@ impl<E: Env> Service<E> {
             Err(unknown) => return Err(unknown.into()),
         };
         let change = Change::DeleteTopic(DeleteTopic { topic: uuid });
-        match self.write_by(&deadline, &change, options).await {
+        match self.write_by(&deadline, change, options).await {
             Err(ServiceError::Rejected(it)) if it.code == RejectionCode::UnknownTopic => {
                 Err(unknown(topic).into())
             }

@@ -3,11 +3,10 @@
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::deadline::Deadline;
-use super::signing::Command;
 use super::{Service, ServiceError};
 use crate::env::Env;
 use crate::http::sharing::step_aside;
-use crate::kraft::metadata::{Change, CreateTopic, Layout, Record, RejectionCode};
+use crate::kraft::metadata::{Change, Command, CreateTopic, Layout, Record, RejectionCode};
 use crate::machine::IdempotencyKey;
 use crate::node::{Consistency, ReadError};
 
@@ -36,23 +35,35 @@ impl<E: Env> Service<E> {
         change: Change,
         options: WriteOptions,
     ) -> Result<Record, ServiceError> {
-        self.write_by(&Deadline::from_now(), &change, options).await
+        self.write_by(&Deadline::from_now(), change, options).await
     }
 
     pub(super) async fn write_by(
         &self,
         deadline: &Deadline<E>,
-        change: &Change,
+        change: Change,
+        options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        let is_slow = reads_a_topic(&change);
+        self.write_command(deadline, &Command::Plain(change), is_slow, options).await
+    }
+
+    /// `is_slow` says that a check of `command` should let other requests pass first.
+    async fn write_command(
+        &self,
+        deadline: &Deadline<E>,
+        command: &Command,
+        is_slow: bool,
         options: WriteOptions,
     ) -> Result<Record, ServiceError> {
         let node = self.node();
         if options.validate_only {
-            self.audit_check(Command::Plain(change));
+            self.audit_check(command);
             let view = Box::pin(node.read(Consistency::Linearizable, deadline.left())).await?;
-            step_aside(reads_a_topic(change)).await;
-            return Ok(view.state.preview(view.state.last_stamp(), change)?);
+            step_aside(is_slow).await;
+            return Ok(view.state.preview_command(view.state.last_stamp(), command)?);
         }
-        self.propose(Command::Plain(change), options.idempotency, deadline).await
+        self.propose(command, options.idempotency, deadline).await
     }
 
     /// Makes a `change` that leaves the choice of brokers to the cluster.
@@ -82,11 +93,14 @@ impl<E: Env> Service<E> {
             Err(ReadError::Starting) => None,
             Err(error) => return Err(error.into()),
         };
+        let is_slow = reads_a_topic(&change);
+        let (placed, unplaced) = (placed.map(Command::Plain), Command::Plain(change));
+        let first = placed.as_ref().unwrap_or(&unplaced);
         // A retry may find that an earlier attempt was placed here, although this one is not.
-        match self.write_by(&deadline, placed.as_ref().unwrap_or(&change), options.clone()).await {
+        match self.write_command(&deadline, first, is_slow, options.clone()).await {
             Err(ServiceError::Rejected(it)) if it.code == RejectionCode::InvalidAssignment => {
                 options.idempotency = options.idempotency.as_ref().and_then(second_key);
-                self.write_by(&deadline, &change, options).await
+                self.write_command(&deadline, &unplaced, is_slow, options).await
             }
             result => result,
         }

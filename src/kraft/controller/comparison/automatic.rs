@@ -8,8 +8,7 @@ use crate::env::{Env, rt};
 use crate::kraft::api::ELECTIONS_MAX;
 use crate::kraft::controller::CHANGE_LIMIT;
 use crate::kraft::metadata::{
-    ChosenLeader, ChosenLeaders, ElectionCause, KafkaChange, Mandate, PartitionKey, State,
-    Timestamp,
+    ChosenLeader, ChosenLeaders, Command, ElectionCause, Mandate, PartitionKey, State, Timestamp,
 };
 use crate::node::{Consistency, Node};
 use crate::probe::sometimes;
@@ -109,7 +108,7 @@ impl<'a, E: Env> AutomaticElections<'a, E> {
             );
         }
         let partitions = Some(choices.len()).filter(|count| *count > 0)?;
-        let change = KafkaChange::InstallLeaders(ChosenLeaders {
+        let change = Command::InstallLeaders(ChosenLeaders {
             cause: ElectionCause::Automatic,
             asked,
             choices,

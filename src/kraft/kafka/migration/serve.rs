@@ -12,7 +12,7 @@ use crate::kraft::kafka::number::{int, long, millis};
 use crate::kraft::kafka::protocol::batch::BatchWriter;
 use crate::kraft::kafka::protocol::quorum::FetchPartition;
 use crate::kraft::kafka::render;
-use crate::kraft::metadata::{KafkaChange, Phase, Position, RecordOffset, State, Switch, seal_end};
+use crate::kraft::metadata::{Command, Phase, Position, RecordOffset, State, Switch, seal_end};
 
 /// A diverged log that is this much longer than ours belongs to another history.
 const OVERHANG_MAX: u64 = 1 << 24;
@@ -99,7 +99,7 @@ impl<E: Env> Front<E> {
         };
         while let Some((turn, count)) = shortfall() {
             let step = Switch::Pad(count.try_into().unwrap_or(PAD_MAX).min(PAD_MAX));
-            if self.write(KafkaChange::Switch { turn, step }, false).await.is_err() {
+            if self.write(Command::Switch { turn, step }, false).await.is_err() {
                 return false;
             }
         }

@@ -6,7 +6,7 @@ use crate::codec::encoded_len;
 use crate::env::{Env, rt};
 use crate::kraft::kafka::front::{Front, Trouble};
 use crate::kraft::metadata::{
-    Inherited, KafkaChange, Parcel, Piece, Position, RejectionCode, State, Switch,
+    Command, Inherited, Parcel, Piece, Position, RejectionCode, State, Switch,
 };
 use crate::machine::COMMAND_BYTES_MAX;
 use crate::node::ProposeError;
@@ -53,7 +53,7 @@ pub(super) struct Turn<'a, E: Env> {
 
 impl<E: Env> Turn<'_, E> {
     pub(super) async fn take(&self, step: Switch) -> Result<(), Halt> {
-        let change = KafkaChange::Switch { turn: self.number, step };
+        let change = Command::Switch { turn: self.number, step };
         let proposed = loop {
             match self
                 .front

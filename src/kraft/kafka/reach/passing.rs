@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use crate::env::Env;
 use crate::kraft::controller::{CHANGE_LIMIT, FencingGuard};
 use crate::kraft::kafka::front::Front;
-use crate::kraft::metadata::{KafkaChange, RegisterBrokerRecord, State};
+use crate::kraft::metadata::{Command, RegisterBrokerRecord, State};
 use crate::node::ServiceFuture;
 use crate::raft::{NodeId, Term};
 
@@ -74,7 +74,7 @@ impl<E: Env> Front<E> {
     }
 
     async fn note_unreached(&self, term: Term, node: Option<NodeId>) -> bool {
-        let change = KafkaChange::NoteUnreached(node);
+        let change = Command::NoteUnreached(node);
         matches!(
             self.service.node().propose_extension_in(term, &change, CHANGE_LIMIT).await,
             Ok(Ok(_))

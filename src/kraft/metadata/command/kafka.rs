@@ -1,7 +1,7 @@
-//! The commands of Kafka mode.
+//! [`Command`], the enum of all commands, and the fields of those for Kafka mode.
 //!
-//! [`Change`] is frozen, so these are an [`Extension`](crate::machine::Extension). A command that
-//! writes no record of a released kind answers with the record of `kraft.version`.
+//! The log labels a `Command` as an [`Extension`](crate::machine::Extension). A command that writes
+//! no [`Record`](crate::kraft::metadata::Record) answers with the record of `kraft.version`.
 
 #![allow(missing_docs, unreachable_pub, reason = "only the feature `inspect` exports them")]
 
@@ -20,9 +20,11 @@ use crate::kraft::metadata::{
 };
 use crate::raft::NodeId;
 
-/// A change that only the service for Kafka's brokers proposes.
+/// A command of the metadata. It needs Kafka mode, unless its variant says otherwise.
+///
+/// The log stores the number of the variant, so a new variant goes at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum KafkaChange {
+pub enum Command {
     /// Turns Kafka mode on for good.
     Enable {
         cluster_id: KafkaClusterId,
@@ -88,7 +90,7 @@ pub enum KafkaChange {
     Switch { turn: u64, step: Switch },
     /// Replaces the settings below the dynamic configs. Version 3.
     NoteSettings(Fallbacks),
-    /// A released command under its own rules, in a form that can have an author. Version 3.
+    /// Has the effect of the bare change, and can have an author. Also outside Kafka mode. Version 3.
     Plain(Change),
     /// Changes the guard rails. This change also works outside Kafka mode. Version 3.
     AlterGuardRails(GuardRailsChange),

@@ -13,7 +13,6 @@ mod healing;
 mod inherited;
 mod job;
 mod kafka;
-mod op;
 mod partition;
 mod setting;
 mod signed;
@@ -29,10 +28,7 @@ pub(crate) use self::inherited::{BrokerChange, Fact, Inherited, Original, Partit
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
 pub use self::job::{JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace};
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
-pub use self::kafka::{
-    Fallbacks, KafkaChange, KafkaResource, ReplicaDirectory, Revival, TokenPeriod,
-};
-pub(crate) use self::op::{Founding, Note, Op, Order};
+pub use self::kafka::{Command, Fallbacks, KafkaResource, ReplicaDirectory, Revival, TokenPeriod};
 pub use self::partition::{
     AlterPartition, CreatePartition, ElectLeaders, Election, IsrMember, LeaderChoice,
     ReassignPartition,
@@ -49,7 +45,7 @@ pub use self::{
     switch::{Claim, Parcel, Position, Switch},
 };
 
-/// A change of the metadata.
+/// A change that every cluster has. The log stores it bare, or within a `Command`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     /// See [`RegisterBroker`].

@@ -1,8 +1,8 @@
 //! Chooses the records that a command writes, as KRaft's controller does.
 //!
 //! ```text
-//! op + state   → decision: the reply, and steps that write entries
-//! step + state → some entries, which are replayed immediately
+//! command + state → decision: the reply, and steps that write entries
+//! step + state    → some entries, which are replayed immediately
 //! ```
 //!
 //! Most decisions write one or two records. But a command can change hundreds of thousands of
@@ -15,8 +15,8 @@
 
 use std::collections::VecDeque;
 
-use super::state::{Entry, State};
-use super::{Note, Op, Order, Rejection, Timestamp};
+use super::state::{Entry, Note, State};
+use super::{Change, Command, Rejection, Timestamp};
 
 mod brokers;
 mod chosen;
@@ -72,6 +72,11 @@ impl Decision {
         Self { answer: entries.peek().cloned(), steps: entries.map(Step::Replay).collect() }
     }
 
+    /// The command only leaves `note`.
+    fn note(note: Note) -> Self {
+        Self { answer: None, steps: [Step::Note(note)].into() }
+    }
+
     fn answering(self, answer: impl Into<Entry>) -> Self {
         Self { answer: Some(answer.into()), ..self }
     }
@@ -114,31 +119,45 @@ impl Decision {
     }
 }
 
-/// Chooses the entries that `order` writes, or refuses it. `now` is the command's stamp: its
+/// Chooses the entries that `command` writes, or refuses it. `now` is the command's stamp: its
 /// unique timestamp in cluster time.
 pub(super) fn decide(
     state: &State,
     now: Timestamp,
-    order: Order<'_>,
+    command: &Command,
 ) -> Result<Decision, Rejection> {
     let decider = Decider { state, now };
-    decider.check_phase(&order.op)?;
-    match &order {
-        Order {
-            op:
-                Op::Enable(_)
-                | Op::Job(_)
-                | Op::Repair(_)
-                | Op::InstallLeaders(_)
-                | Op::Switch(..)
-                | Op::Note(Note::Silences(_) | Note::Settings(_) | Note::GuardRails(_)),
-            ..
-        } => {}
-        Order { is_for_kafka: true, .. } => _ = decider.kafka()?,
-        Order { op, .. } if state.kafka.is_some() => decider.check_harmless(op)?,
-        _ => {}
+    match command {
+        Command::Plain(change) => return decide_plain(state, now, change),
+        Command::Enable { .. }
+        | Command::Found { .. }
+        | Command::Job(_)
+        | Command::Repair(_)
+        | Command::InstallLeaders(_)
+        | Command::Switch { .. }
+        | Command::NoteSilences(_)
+        | Command::NoteSettings(_)
+        | Command::AlterGuardRails(_) => decider.check_phase(command)?,
+        _ => {
+            decider.check_phase(command)?;
+            decider.kafka()?;
+        }
     }
-    decider.decide(order.op)
+    decider.decide(command)
+}
+
+/// Like [`decide`], for a change that did not come through Kafka's protocol.
+pub(super) fn decide_plain(
+    state: &State,
+    now: Timestamp,
+    change: &Change,
+) -> Result<Decision, Rejection> {
+    let decider = Decider { state, now };
+    decider.check_phase_of_change(change)?;
+    if state.kafka.is_some() {
+        decider.check_harmless(change)?;
+    }
+    decider.decide_change(change)
 }
 
 /// Applies the rules. Contains the state before a command or a step, and the command's stamp.
@@ -149,62 +168,86 @@ struct Decider<'a> {
 }
 
 impl Decider<'_> {
-    fn decide(&self, op: Op<'_>) -> Result<Decision, Rejection> {
-        match op {
-            Op::RegisterBroker(change, previous) => self.register_broker(change, previous),
-            Op::Cordon(broker, directories) => self.cordon(broker, directories),
-            Op::UpdateBroker(change) => self.update_broker(change),
-            Op::UnregisterBroker(change) => self.unregister_broker(change),
-            Op::FenceBroker(broker) => self.fence_broker(broker),
-            Op::UnfenceBroker(broker) => self.unfence_broker(broker),
-            Op::BeginShutdown(broker) => self.begin_shutdown(broker),
-            Op::CreateTopic(change) => self.create_topic(change),
-            Op::CreatePartitions(change) => self.create_partitions(change),
-            Op::DeleteTopic(change) => self.delete_topic(change),
-            Op::CreatePartition(change) => self.create_partition(change),
-            Op::AlterPartition(change) => self.alter_partition(change),
-            Op::ElectLeaders(change) => self.elect_leaders(change),
-            Op::ReassignPartition(change) => self.reassign_partition(change),
-            Op::Repair(all) => self.repair(all),
-            Op::InstallLeaders(change) => self.install_leaders(change),
-            Op::NoteDivergence(broker, fetch) => self.note_divergence(broker, fetch),
-            Op::RegisterProducer(change) => self.register_producer(change),
-            Op::AllocateProducerIds(change) => self.allocate_producer_ids(change),
-            Op::AlterConfigs(change) => Ok(self.forgetting_eligible(self.alter_configs(change)?)),
-            Op::UpdateFeature(change) => self.update_feature(change),
-            Op::UpdateFeatures(updates) => self.update_features(updates),
-            Op::ReassignEqually(change) => self.reassign_equally(change),
-            Op::FailDirectories(broker, failed) => self.fail_directories(broker, failed),
-            Op::AssignDirectories(broker, all) => {
-                self.assign_directories(self.kafka()?, broker, all)
+    fn decide(&self, command: &Command) -> Result<Decision, Rejection> {
+        match command {
+            Command::Plain(change) | Command::Trusted(change) => self.decide_change(change),
+            Command::Register { broker, previous_epoch } => {
+                self.register_broker(broker, *previous_epoch)
             }
-            Op::AlterAnyConfigs { resource, changes, is_whole, is_forwarded } => self
-                .alter_any_configs(self.kafka()?, resource, changes, is_whole, is_forwarded)
-                .map(|it| self.forgetting_eligible(it)),
-            Op::AlterAcls { acls, exist } => self.alter_acls(acls, exist),
-            Op::AlterScram(user, changes) => self.alter_scram(user, changes),
-            Op::AlterQuotas(entity, changes) => self.alter_quotas(entity, changes),
-            Op::Enable(founding) => self.enable(&founding),
-            Op::Announce(controller) => self.announce(controller),
-            Op::Retire(node) => self.retire(node),
-            Op::RegisterController(it) => {
+            Command::Cordon { broker, directories } => self.cordon(*broker, directories),
+            Command::Repair(all) => self.repair(all),
+            Command::InstallLeaders(change) => self.install_leaders(change),
+            Command::NoteDivergence(broker, fetch) => self.note_divergence(*broker, *fetch),
+            Command::UpdateFeatures(updates) => self.update_features(updates),
+            Command::ReassignEqually(change) => self.reassign_equally(change),
+            Command::FailDirectories { broker, directories } => {
+                self.fail_directories(*broker, directories)
+            }
+            Command::AssignDirectories { broker, replicas } => {
+                self.assign_directories(self.kafka()?, *broker, replicas)
+            }
+            Command::AlterConfigs { resource, changes, is_whole }
+            | Command::ForwardConfigs { resource, changes, is_whole } => {
+                let is_forwarded = matches!(command, Command::ForwardConfigs { .. });
+                self.alter_any_configs(self.kafka()?, resource, changes, *is_whole, is_forwarded)
+                    .map(|it| self.forgetting_eligible(it))
+            }
+            Command::AlterAcls { acls, exist } => self.alter_acls(acls, *exist),
+            Command::AlterScram { user, changes } => self.alter_scram(user, changes),
+            Command::AlterQuotas { entity, changes } => self.alter_quotas(entity, changes),
+            Command::Enable { cluster_id, only_if_unused } => {
+                self.enable(&cluster_id.to_string(), None, *only_if_unused)
+            }
+            Command::Found { cluster_id, level, only_if_unused } => {
+                self.enable(cluster_id, *level, *only_if_unused)
+            }
+            Command::Announce(controller) => self.announce(controller),
+            Command::Retire(node) => self.retire(*node),
+            Command::RegisterController(it) => {
                 Ok(Decision::record(Entry::Registration(it.clone().into(), true)))
             }
-            Op::UnregisterController(id) => self.unregister_controller(id),
-            Op::CreateToken(it) => Ok(Decision::record(Entry::Token(it.clone().into(), true))),
-            Op::AlterToken { id, caller, now_ms, change } => {
-                self.alter_token(id, caller, now_ms, change)
+            Command::UnregisterController(id) => self.unregister_controller(*id),
+            Command::CreateToken(it) => Ok(Decision::record(Entry::Token(it.clone().into(), true))),
+            Command::AlterToken { id, caller, now_ms, change } => {
+                self.alter_token(id, caller, *now_ms, *change)
             }
-            Op::SweepTokens(now_ms) => self.sweep_tokens(now_ms),
-            Op::Note(note) => {
-                if let Note::GuardRails(change) = &note {
-                    self.state.guard_rails().check_change(change)?;
-                }
-                Ok(Decision { answer: None, steps: [Step::Note(note)].into() })
+            Command::SweepTokens { now_ms } => self.sweep_tokens(*now_ms),
+            Command::AlterGuardRails(change) => {
+                self.state.guard_rails().check_change(change)?;
+                Ok(Decision::note(Note::GuardRails(change.clone())))
             }
-            Op::Switch(turn, step) => self.switch(turn, step),
-            Op::Job(change) => self.change_jobs(change),
-            Op::Idle => Ok(self.idle()),
+            Command::RaiseEpoch => Ok(Decision::note(Note::RaiseEpoch)),
+            Command::NoteSnapshot(uuid) => Ok(Decision::note(Note::Snapshot(*uuid))),
+            Command::NoteSettings(all) => Ok(Decision::note(Note::Settings(all.clone()))),
+            Command::NoteSilences(all) => Ok(Decision::note(Note::Silences(all.clone()))),
+            Command::NoteUnreached(node) => Ok(Decision::note(Note::Unreached(*node))),
+            Command::Switch { turn, step } => self.switch(*turn, step),
+            Command::Job(change) => self.change_jobs(change),
+            Command::Idle => Ok(self.idle()),
+        }
+    }
+
+    fn decide_change(&self, change: &Change) -> Result<Decision, Rejection> {
+        match change {
+            Change::RegisterBroker(change) => self.register_broker(change, None),
+            Change::UpdateBroker(change) => self.update_broker(change),
+            Change::UnregisterBroker(change) => self.unregister_broker(change),
+            Change::FenceBroker(broker) => self.fence_broker(*broker),
+            Change::UnfenceBroker(broker) => self.unfence_broker(*broker),
+            Change::BeginShutdown(broker) => self.begin_shutdown(*broker),
+            Change::CreateTopic(change) => self.create_topic(change),
+            Change::CreatePartitions(change) => self.create_partitions(change),
+            Change::DeleteTopic(change) => self.delete_topic(change),
+            Change::CreatePartition(change) => self.create_partition(change),
+            Change::AlterPartition(change) => self.alter_partition(change),
+            Change::ElectLeaders(change) => self.elect_leaders(change),
+            Change::ReassignPartition(change) => self.reassign_partition(change),
+            Change::RegisterProducer(change) => self.register_producer(change),
+            Change::AllocateProducerIds(change) => self.allocate_producer_ids(change),
+            Change::AlterConfigs(change) => {
+                Ok(self.forgetting_eligible(self.alter_configs(change)?))
+            }
+            Change::UpdateFeature(change) => self.update_feature(change),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The placement by the proposer of a command.
 
-use super::decide;
+use super::decide_plain;
 use super::step::Step;
 use crate::codec::encode_versioned;
 use crate::kraft::metadata::rules::Rule;
@@ -57,7 +57,7 @@ impl State {
 
     /// The replicas that the machine would choose for the new partitions of `change`.
     fn assignments(&self, change: &Change) -> Option<Vec<Vec<BrokerRef>>> {
-        let mut decision = decide(self, self.last_change(), change.into()).ok()?;
+        let mut decision = decide_plain(self, self.last_change(), change).ok()?;
         let Step::Create { placement, cost, .. } = decision.steps.pop_back()? else { return None };
         let refs = |ids: Vec<BrokerId>| ids.into_iter().map(BrokerRef::Id).collect();
         (placement.len() * cost <= PLACED_COST_MAX).then(|| placement.map(refs).collect())

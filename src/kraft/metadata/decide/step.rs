@@ -11,10 +11,10 @@ use super::placement::Placement;
 use crate::kraft::metadata::limits::REPLICAS_MAX;
 use crate::kraft::metadata::record::Controllers;
 use crate::kraft::metadata::state::{
-    Divergence, Entry, Jobs, Row, Slot, Slots, State, Tail, TopicNumber,
+    Divergence, Entry, Jobs, Note, Row, Slot, Slots, State, Tail, TopicNumber,
 };
 use crate::kraft::metadata::{
-    BrokerId, LogEnd, Note, PartitionId, SecurityRecord, Switch, Timestamp, Uuid,
+    BrokerId, LogEnd, PartitionId, SecurityRecord, Switch, Timestamp, Uuid,
 };
 
 /// Examining this many partitions takes about as long as changing one.

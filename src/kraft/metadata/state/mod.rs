@@ -76,6 +76,7 @@ pub(crate) use self::kafka::{Divergence, SealProof, Succession, Tail, seal_end};
 pub(super) use self::log::Entries;
 use self::log::Log;
 pub(super) use self::min_isr::MIN_ISR;
+pub(super) use self::notes::Note;
 use self::notes::Notes;
 pub use self::partitions::PartitionTroubles;
 pub(crate) use self::partitions::Row;

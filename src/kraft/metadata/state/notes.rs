@@ -10,10 +10,22 @@ use serde::{Deserialize, Serialize};
 use super::State;
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
-    BrokerId, BrokerStatus, Fallbacks, GuardRails, Incarnation, Note, RecordOffset, Timestamp, Uuid,
+    BrokerId, BrokerStatus, Fallbacks, GuardRails, GuardRailsChange, Incarnation, RecordOffset,
+    Timestamp, Uuid,
 };
 use crate::machine::Since;
 use crate::raft::NodeId;
+
+/// A change of the [`Notes`]. It writes no entry.
+#[derive(Debug)]
+pub(in crate::kraft::metadata) enum Note {
+    RaiseEpoch,
+    Snapshot(Uuid),
+    Settings(Fallbacks),
+    GuardRails(GuardRailsChange),
+    Silences(Vec<(Incarnation, u32)>),
+    Unreached(Option<NodeId>),
+}
 
 /// Each broker id has at most one note of a kind. A note ends with its incarnation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -3,8 +3,8 @@
 use super::losses::{LEVELS, Start};
 use super::*;
 use crate::kraft::metadata::{
-    ChosenLeader, ChosenLeaders, CreatePartitions, DivergentFetch, ElectionCause, KafkaChange,
-    LogEnd, Mandate, UnregisterBroker, Vacancy,
+    ChosenLeader, ChosenLeaders, Command, CreatePartitions, DivergentFetch, ElectionCause, LogEnd,
+    Mandate, UnregisterBroker, Vacancy,
 };
 
 const UNCLEAN: &str = "unclean.leader.election.enable";
@@ -22,7 +22,7 @@ impl Cluster {
     }
 
     fn install(&mut self, choice: ChosenLeaders) -> bool {
-        self.extend(&KafkaChange::InstallLeaders(choice)).is_ok()
+        self.extend(&Command::InstallLeaders(choice)).is_ok()
     }
 
     /// Holds the election of a controller that gets no answers, if `t` has no leader.
@@ -39,7 +39,7 @@ impl Cluster {
     }
 
     fn diverge(&mut self, broker: u32, fetch: DivergentFetch) {
-        self.extend(&KafkaChange::NoteDivergence(self.session(broker), fetch)).unwrap();
+        self.extend(&Command::NoteDivergence(self.session(broker), fetch)).unwrap();
     }
 }
 
@@ -123,14 +123,14 @@ fn a_complete_replica_whose_directory_is_back_is_the_only_candidate() {
         let mut broker = cluster.enrolment(1, Start::Clean);
         let own = broker.session.as_ref().unwrap().log_dirs.clone();
         broker.session.as_mut().unwrap().log_dirs.push(Uuid::from_u128(777));
-        let register = KafkaChange::Register { broker, previous_epoch: None };
+        let register = Command::Register { broker, previous_epoch: None };
         cluster.extend(&register).unwrap();
         cluster.run(Change::UnfenceBroker(cluster.session(1))).unwrap();
         cluster.assign(0, 0);
         cluster.report_isr(&[2, 1]);
         cluster.stop(&[2]);
         cluster.start(2, Start::Unclean);
-        let failure = KafkaChange::FailDirectories { broker: cluster.session(1), directories: own };
+        let failure = Command::FailDirectories { broker: cluster.session(1), directories: own };
         cluster.extend(&failure).unwrap();
         assert_eq!(cluster.vacancy().candidates, [id(2)]);
         cluster.extend(&register).unwrap();
@@ -209,8 +209,8 @@ fn the_partitions_of_a_refused_broker_wait_for_it_even_after_its_unregistration(
     let unregister = UnregisterBroker { broker: id(2).into(), epoch: None };
     cluster.run(Change::UnregisterBroker(unregister)).unwrap();
     assert_eq!(cluster.leader(), Some(1));
-    assert!(cluster.extend(&KafkaChange::NoteDivergence(former, DivergentFetch::Ahead)).is_err());
-    cluster.extend(&KafkaChange::NoteDivergence(former, DivergentFetch::Reset)).unwrap();
+    assert!(cluster.extend(&Command::NoteDivergence(former, DivergentFetch::Ahead)).is_err());
+    cluster.extend(&Command::NoteDivergence(former, DivergentFetch::Reset)).unwrap();
     assert_eq!((cluster.vacancy().mandate, cluster.state.disputes().1), (None, [id(2)].into()));
     cluster.start(2, Start::Clean);
     assert_eq!(cluster.vacancy().mandate, Some(Mandate::Dispute));

@@ -3,8 +3,8 @@
 use super::*;
 use crate::codec::encoded_len;
 use crate::kraft::metadata::{
-    AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, DeleteTopic, HistoryEntry,
-    HistoryPage, HistoryQuery, KafkaChange, KafkaResource,
+    AlterConfigs, Command, ConfigChange, ConfigOperation, ConfigResource, DeleteTopic,
+    HistoryEntry, HistoryPage, HistoryQuery, KafkaResource,
 };
 use crate::machine::{Extension, Progress, Snapshot};
 
@@ -77,7 +77,7 @@ fn shown_after_a_flood(version: u32, name: &str, value: fn(u32) -> u32) -> Vec<S
     let mut set = |name: &str, value: u32| {
         let resource = KafkaResource::Cluster(ConfigResource::Broker(None));
         let changes = setting(name, &value.to_string());
-        let change = KafkaChange::ForwardConfigs { resource, changes, is_whole: false };
+        let change = Command::ForwardConfigs { resource, changes, is_whole: false };
         // `extend` would write a snapshot in each round.
         cluster.clock += 1;
         let done = change.begin(&mut cluster.state, Timestamp::from_micros(cluster.clock));
@@ -156,7 +156,7 @@ fn a_password_is_hidden_even_if_it_stays_the_same() {
     let mut cluster = Cluster::for_kafka();
     let resource = KafkaResource::Cluster(ConfigResource::Broker(Some(id(1))));
     let changes = setting("vault.password", "hunter2");
-    let change = KafkaChange::ForwardConfigs { resource, changes, is_whole: false };
+    let change = Command::ForwardConfigs { resource, changes, is_whole: false };
     for before in ["-", "[hidden]"] {
         cluster.extend(&change).unwrap();
         assert_eq!(cluster.newest_values(), [format!("vault.password {before} [hidden]")]);

@@ -4,8 +4,8 @@ use super::configs::{changes, resource};
 use super::*;
 use crate::kraft::metadata::limits::{ENDED_JOBS_MAX, OPEN_JOBS_MAX};
 use crate::kraft::metadata::{
-    AlterConfigs, DeleteTopic, JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace,
-    JobState, KafkaChange, StoredJob,
+    AlterConfigs, Command, DeleteTopic, JobAction, JobChange, JobGoal, JobMove, JobOutlook,
+    JobPace, JobState, StoredJob,
 };
 
 const LIST: &str = "leader.replication.throttled.replicas";
@@ -30,7 +30,7 @@ fn draining() -> Cluster {
 
 impl Cluster {
     pub(super) fn order(&mut self, change: JobChange) -> Answer {
-        self.extend(&KafkaChange::Job(change)).map(drop)
+        self.extend(&Command::Job(change)).map(drop)
     }
 
     pub(super) fn start_job(&mut self, goal: JobGoal) -> Answer {
@@ -237,7 +237,7 @@ fn a_restore_pauses_a_job_and_keeps_its_moves() {
 fn kafka_gets_neither_a_running_job_nor_its_throttle() {
     let voters = format!(r#"[[9,"{}","C","h","1"]]"#, Uuid::nil());
     for step in [format!(r#"{{"Freeze":{voters}}}"#), format!(r#"{{"Yield":[{voters},1]}}"#)] {
-        let leave = KafkaChange::Switch { turn: 0, step: serde_json::from_str(&step).unwrap() };
+        let leave = Command::Switch { turn: 0, step: serde_json::from_str(&step).unwrap() };
         let mut cluster = Cluster::for_kafka();
         cluster.topic("t", &[&[1]]);
         cluster.start_job(JobGoal::Rebalance).unwrap();

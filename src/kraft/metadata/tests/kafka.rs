@@ -3,7 +3,7 @@
 use super::*;
 use crate::codec::{Parts, encode_versioned};
 use crate::kraft::metadata::{
-    AllocateProducerIds, KafkaChange, KafkaClusterId, KafkaController, ReplicaDirectory,
+    AllocateProducerIds, Command, KafkaClusterId, KafkaController, ReplicaDirectory,
 };
 use crate::machine::{Extension, Progress, Snapshot};
 
@@ -20,7 +20,7 @@ impl Cluster {
 
     fn with_kafka_brokers(mut self, count: u32) -> Self {
         let cluster_id = KafkaClusterId::of(Uuid::from_u128(7));
-        self.extend(&KafkaChange::Enable { cluster_id, only_if_unused: true }).unwrap();
+        self.extend(&Command::Enable { cluster_id, only_if_unused: true }).unwrap();
         for broker in 1..=count {
             self.register_for_kafka(broker, broker.into()).unwrap();
             self.run(Change::UnfenceBroker(self.session(broker))).unwrap();
@@ -29,7 +29,7 @@ impl Cluster {
     }
 
     /// Applies a command of Kafka mode, and checks that the state survives a snapshot.
-    pub(super) fn extend(&mut self, change: &KafkaChange) -> Result<Record, RejectionCode> {
+    pub(super) fn extend(&mut self, change: &Command) -> Result<Record, RejectionCode> {
         self.clock += 1;
         let now = Timestamp::from_micros(self.clock);
         let Progress::Done(outcome) = change.begin(&mut self.state, now) else {
@@ -61,7 +61,7 @@ impl Cluster {
             replaces: self.state.broker(&id(broker).into()).map(|last| last.fields.broker_epoch),
         };
         let change = RegisterBroker { session: Some(session), ..registration(broker, uuid) };
-        self.extend(&KafkaChange::Trusted(Change::RegisterBroker(change)))
+        self.extend(&Command::Trusted(Change::RegisterBroker(change)))
     }
 
     pub(super) fn create_assigned(&mut self, name: &str, lists: Vec<Vec<BrokerRef>>) {
@@ -78,7 +78,7 @@ impl Cluster {
             directory: directory(1, number),
         };
         let change =
-            KafkaChange::AssignDirectories { broker: self.session(1), replicas: vec![replica; 2] };
+            Command::AssignDirectories { broker: self.session(1), replicas: vec![replica; 2] };
         self.extend(&change).unwrap();
     }
 
@@ -96,10 +96,8 @@ fn replicas_in_a_failed_directory_leave_the_isr_and_are_not_elected() {
     cluster.run(Change::FenceBroker(cluster.session(2))).unwrap();
     cluster.assign(0, 0);
     cluster.assign(1, 1);
-    let failure = KafkaChange::FailDirectories {
-        broker: cluster.session(1),
-        directories: vec![directory(1, 1)],
-    };
+    let failure =
+        Command::FailDirectories { broker: cluster.session(1), directories: vec![directory(1, 1)] };
     cluster.extend(&failure).unwrap();
     assert_eq!(
         [0, 1, 2].map(|it| cluster.led(it)),
@@ -125,12 +123,10 @@ fn a_late_report_ends_no_move_into_a_failed_directory() {
     cluster.reassign("t", Some(&[1])).unwrap();
     cluster.assign(0, 1);
     let report =
-        |it: &Cluster| KafkaChange::Trusted(Change::AlterPartition(it.alteration("t", &[1, 2])));
+        |it: &Cluster| Command::Trusted(Change::AlterPartition(it.alteration("t", &[1, 2])));
     let late = report(&cluster);
     let directories = vec![directory(1, 1)];
-    cluster
-        .extend(&KafkaChange::FailDirectories { broker: cluster.session(1), directories })
-        .unwrap();
+    cluster.extend(&Command::FailDirectories { broker: cluster.session(1), directories }).unwrap();
     assert_eq!(cluster.extend(&late), Err(RejectionCode::IneligibleReplica));
     assert_eq!(cluster.led(0), (vec![2], true));
 
@@ -144,7 +140,7 @@ fn a_late_report_ends_no_move_into_a_failed_directory() {
 fn an_inherited_isr_with_a_failed_directory_keeps_its_good_copy() {
     let report = |cluster: &mut Cluster, isr: &[u32]| {
         let change = Change::AlterPartition(cluster.alteration("t", isr));
-        cluster.extend(&KafkaChange::Trusted(change)).unwrap();
+        cluster.extend(&Command::Trusted(change)).unwrap();
     };
     let mut old = Cluster::default().at_version(2).with_kafka_brokers(3);
     old.create_assigned("t", vec![refs(&[1])]);
@@ -152,7 +148,7 @@ fn an_inherited_isr_with_a_failed_directory_keeps_its_good_copy() {
     old.reassign("t", Some(&[2, 3])).unwrap();
     report(&mut old, &[1, 2]);
     let directories = vec![directory(1, 1)];
-    old.extend(&KafkaChange::FailDirectories { broker: old.session(1), directories }).unwrap();
+    old.extend(&Command::FailDirectories { broker: old.session(1), directories }).unwrap();
     report(&mut old, &[1, 2]);
 
     let mut cluster = old.clone().at_version(3);
@@ -179,7 +175,7 @@ fn an_inherited_isr_with_a_failed_directory_keeps_its_good_copy() {
 fn brokers_and_controllers_share_no_id() {
     let mut cluster = Cluster::for_kafka();
     let controller = |kafka_id| {
-        KafkaChange::Announce(KafkaController {
+        Command::Announce(KafkaController {
             node: 1,
             id: id(kafka_id),
             listener_name: "C".parse().unwrap(),

@@ -4,9 +4,8 @@ use super::kafka::directory;
 use super::*;
 use crate::kraft::metadata::security::{AclFault, acl};
 use crate::kraft::metadata::{
-    Acl, AllocateProducerIds, Audience, DelegationToken, ELR_VERSION, KafkaChange,
-    METADATA_VERSION, ProducerId, RegisterProducer, RegisteredController, TokenPeriod,
-    UpdateFeature,
+    Acl, AllocateProducerIds, Audience, Command, DelegationToken, ELR_VERSION, METADATA_VERSION,
+    ProducerId, RegisterProducer, RegisteredController, TokenPeriod, UpdateFeature,
 };
 
 impl Cluster {
@@ -16,7 +15,7 @@ impl Cluster {
             level,
             allow_downgrade: level < self.state.feature_level(name),
         });
-        self.extend(&KafkaChange::UpdateFeatures(updates.collect())).map(drop)
+        self.extend(&Command::UpdateFeatures(updates.collect())).map(drop)
     }
 }
 
@@ -51,12 +50,12 @@ fn no_downgrade_undoes_a_level_that_changed_the_records() {
 fn a_cordoned_broker_gets_no_new_replica() {
     let mut cluster = Cluster::founded(30, &[1]);
     let broker = cluster.session(2);
-    cluster.extend(&KafkaChange::Cordon { broker, directories: vec![directory(2, 0)] }).unwrap();
+    cluster.extend(&Command::Cordon { broker, directories: vec![directory(2, 0)] }).unwrap();
     cluster.run(Change::FenceBroker(broker)).unwrap();
     assert_eq!(cluster.reassign("t", Some(&[2])), Err(RejectionCode::InvalidAssignment));
     let all = || Layout::Counts { partitions: None, replication_factor: Some(3), seed: 0 };
     assert_eq!(cluster.create("u", all()), Err(RejectionCode::InvalidReplicationFactor));
-    cluster.extend(&KafkaChange::Cordon { broker, directories: vec![] }).unwrap();
+    cluster.extend(&Command::Cordon { broker, directories: vec![] }).unwrap();
     cluster.create("u", all()).unwrap();
 }
 
@@ -65,14 +64,14 @@ fn a_registered_controller_limits_the_levels_until_it_is_unregistered() {
     let mut cluster = Cluster::founded(30, &[1]);
     let features = [(METADATA_VERSION.parse().unwrap(), FeatureRange::new(7, 33).unwrap())].into();
     cluster
-        .extend(&KafkaChange::RegisterController(RegisteredController {
+        .extend(&Command::RegisterController(RegisteredController {
             id: id(9),
             incarnation: Uuid::max(),
             listeners: vec![],
             features,
         }))
         .unwrap();
-    let unregister = KafkaChange::UnregisterController(id(9));
+    let unregister = Command::UnregisterController(id(9));
     assert_eq!(cluster.extend(&unregister), Err(RejectionCode::UnsupportedVersion));
     cluster.set_levels(&[(METADATA_VERSION, 33)]).unwrap();
     assert!(cluster.set_levels(&[("share.version", 2)]).is_err());
@@ -97,7 +96,7 @@ fn a_range_of_hosts_needs_level_32_but_a_stored_denial_always_counts() {
         let acls =
             vec![rule("127.0.0.0/8", false), rule("127.0.0.1", true), rule("10.0.0.0/8", true)];
         assert_eq!(cluster.state.check_acl(&acls[0]), verdict);
-        cluster.extend(&KafkaChange::AlterAcls { acls, exist: true }).unwrap();
+        cluster.extend(&Command::AlterAcls { acls, exist: true }).unwrap();
         let may = |host| cluster.state.acls_allow("User:a", host, acl::DELETE, (acl::TOPIC, "t"));
         assert_eq!(["127.0.0.1", "10.1.1.1"].map(may), [Some(false), Some(level == 32)]);
     }
@@ -115,7 +114,7 @@ fn only_renewers_prolong_a_token_and_only_within_its_life() {
         expires_ms: 10,
         expires_max_ms: 50,
     };
-    cluster.extend(&KafkaChange::CreateToken(token.clone())).unwrap();
+    cluster.extend(&Command::CreateToken(token.clone())).unwrap();
     let expiry =
         |it: &Cluster| it.state.kafka().unwrap().delegation_tokens().next().map(|it| it.expires_ms);
     for (caller, now_ms, change, expected) in [
@@ -127,13 +126,12 @@ fn only_renewers_prolong_a_token_and_only_within_its_life() {
         ("r", 22, TokenPeriod::Expire(-1), Ok(None)),
         ("r", 22, TokenPeriod::Renew(1), Err(RejectionCode::UnknownDelegationToken)),
     ] {
-        let change =
-            KafkaChange::AlterToken { id: "t".into(), caller: caller.into(), now_ms, change };
+        let change = Command::AlterToken { id: "t".into(), caller: caller.into(), now_ms, change };
         assert_eq!(cluster.extend(&change).map(|_| expiry(&cluster)), expected);
     }
-    cluster.extend(&KafkaChange::CreateToken(token)).unwrap();
+    cluster.extend(&Command::CreateToken(token)).unwrap();
     for (now_ms, expected) in [(10, Some(10)), (11, None)] {
-        cluster.extend(&KafkaChange::SweepTokens { now_ms }).unwrap();
+        cluster.extend(&Command::SweepTokens { now_ms }).unwrap();
         assert_eq!(expiry(&cluster), expected);
     }
 }
@@ -142,7 +140,7 @@ fn only_renewers_prolong_a_token_and_only_within_its_life() {
 fn a_no_op_shows_in_no_diff_and_leaves_watchers_no_gap() {
     let mut cluster = Cluster::founded(25, &[1]);
     let (offset, time) = (cluster.state.next_offset(), cluster.state.last_change());
-    cluster.extend(&KafkaChange::Idle).unwrap();
+    cluster.extend(&Command::Idle).unwrap();
     let state = cluster.state;
     assert!(state.diff_since(state.last_change(), time, Audience::Broker).unwrap().is_empty());
     let batch = state.batches_from(offset).unwrap().next().unwrap();

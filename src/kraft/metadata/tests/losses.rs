@@ -3,7 +3,7 @@
 use super::kafka::directory;
 use super::*;
 use crate::kraft::metadata::{
-    AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, KafkaChange, UnregisterBroker,
+    AlterConfigs, Command, ConfigChange, ConfigOperation, ConfigResource, UnregisterBroker,
 };
 
 /// The levels of `metadata.version` of a new cluster without and with eligible leader replicas.
@@ -21,7 +21,7 @@ impl Cluster {
     pub(super) fn founded(level: u16, replicas: &[u32]) -> Self {
         let mut cluster = Self::default();
         cluster
-            .extend(&KafkaChange::Found {
+            .extend(&Command::Found {
                 cluster_id: "c".into(),
                 level: Some(level),
                 only_if_unused: true,
@@ -65,7 +65,7 @@ impl Cluster {
         let previous_epoch =
             broker.session.as_ref().unwrap().replaces.filter(|_| start == Start::Clean);
         match self.state.kafka() {
-            Some(_) => self.extend(&KafkaChange::Register { broker, previous_epoch }).unwrap(),
+            Some(_) => self.extend(&Command::Register { broker, previous_epoch }).unwrap(),
             None => self.run(Change::RegisterBroker(broker)).unwrap(),
         };
     }
@@ -77,7 +77,7 @@ impl Cluster {
 
     pub(super) fn report_isr(&mut self, isr: &[u32]) {
         let change = Change::AlterPartition(self.alteration("t", isr));
-        self.extend(&KafkaChange::Trusted(change)).unwrap();
+        self.extend(&Command::Trusted(change)).unwrap();
     }
 
     pub(super) fn leader(&self) -> Option<u32> {

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use crate::audit::Author;
 use crate::codec::Parts;
 use crate::env::TokioEnv;
-use crate::kraft::metadata::{KafkaChange, Signed, State};
+use crate::kraft::metadata::{Command, Signed, State};
 use crate::machine::command::{
     Instruction, Label, decode_extension, encode_command, encode_extension, encode_tokens,
 };
@@ -24,7 +24,7 @@ use crate::raft::network::message::{Call, Hello, Request, Return};
 const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formats");
 
 /// One example of each variant that the last release lacks.
-fn unreleased() -> (Vec<KafkaChange>, Vec<TokenChange>) {
+fn unreleased() -> (Vec<Command>, Vec<TokenChange>) {
     (vec![], vec![])
 }
 
@@ -79,9 +79,9 @@ fn content<T: DeserializeOwned>(command: &[u8]) -> T {
 }
 
 /// Reads `command` in the form of the version in its label, as a node does.
-fn extension(command: &[u8]) -> (KafkaChange, Option<Author>) {
+fn extension(command: &[u8]) -> (Command, Option<Author>) {
     let Some(Label::Extension(version)) = Label::of(command) else { panic!("no extension") };
-    decode_extension(version, command, KafkaChange::read).unwrap()
+    decode_extension(version, command, Command::read).unwrap()
 }
 
 /// Checks that `examples` has every variant of `T`. serde lists them when it meets another one.

@@ -3,7 +3,7 @@
 use super::configs::{changes, resource};
 use super::*;
 use crate::kraft::metadata::{
-    Acl, AlterConfigs, ClientResource, DeleteTopic, KafkaChange, KafkaClusterId, KafkaController,
+    Acl, AlterConfigs, ClientResource, Command, DeleteTopic, KafkaClusterId, KafkaController,
     KafkaResource, UpdateFeature,
 };
 
@@ -15,14 +15,14 @@ fn cluster(level: Option<u16>) -> Cluster {
     let mut cluster = Cluster::default().at_version(2 + u32::from(level.is_some()));
     let (cluster_id, only_if_unused) = (KafkaClusterId::of(Uuid::from_u128(7)), true);
     let founding = match level {
-        Some(_) => KafkaChange::Found { cluster_id: cluster_id.to_string(), level, only_if_unused },
-        None => KafkaChange::Enable { cluster_id, only_if_unused },
+        Some(_) => Command::Found { cluster_id: cluster_id.to_string(), level, only_if_unused },
+        None => Command::Enable { cluster_id, only_if_unused },
     };
     let (listener_name, host, port) =
         ("C".parse().unwrap(), "h".parse().unwrap(), "1".parse().unwrap());
     let controller = KafkaController { node: 1, id: id(9), listener_name, host, port };
     cluster.extend(&founding).unwrap();
-    cluster.extend(&KafkaChange::Announce(controller)).unwrap();
+    cluster.extend(&Command::Announce(controller)).unwrap();
     cluster.add_broker(1, level.unwrap_or(33));
     cluster.topic("t", &[&[1]]);
     cluster
@@ -42,7 +42,7 @@ impl Cluster {
         };
         let change =
             RegisterBroker { session: Some(session), ..registration(broker, broker.into()) };
-        self.extend(&KafkaChange::Trusted(Change::RegisterBroker(change))).unwrap();
+        self.extend(&Command::Trusted(Change::RegisterBroker(change))).unwrap();
         self.run(Change::UnfenceBroker(self.session(broker))).unwrap();
     }
 
@@ -58,8 +58,8 @@ impl Cluster {
             let is_whole = route == "whole";
             let outcome = match route {
                 "http" => self.run(Change::AlterConfigs(AlterConfigs { resource: own, changes })),
-                "direct" => self.extend(&KafkaChange::AlterConfigs { resource, changes, is_whole }),
-                _ => self.extend(&KafkaChange::ForwardConfigs { resource, changes, is_whole }),
+                "direct" => self.extend(&Command::AlterConfigs { resource, changes, is_whole }),
+                _ => self.extend(&Command::ForwardConfigs { resource, changes, is_whole }),
             };
             let expected = command.starts_with('!').then_some(RejectionCode::InvalidConfig);
             assert_eq!(outcome.err(), expected, "{command} by {route}");
@@ -388,7 +388,7 @@ fn a_stored_acl_for_a_range_is_named_below_its_level() {
         operation: 2,
         allows: false,
     };
-    old.extend(&KafkaChange::AlterAcls { acls: vec![acl], exist: true }).unwrap();
+    old.extend(&Command::AlterAcls { acls: vec![acl], exist: true }).unwrap();
     let mut upgraded = old.at_version(3);
     assert!(upgraded.state.ignored_acls().is_some_and(|it| it.contains("127.0.0.0/8")));
     let name = "metadata.version".parse().unwrap();

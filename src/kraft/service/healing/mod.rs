@@ -16,7 +16,7 @@ use super::{Service, ServiceError, WriteOptions};
 use crate::env::Env;
 use crate::kraft::api::{AlterHealingRequest, HEAL_AFTER_MS, HealingFinding, HealingStatus};
 use crate::kraft::metadata::{
-    BrokerId, HealChange, HealSettings, JobChange, JobPace, KafkaChange, Restraint, named,
+    BrokerId, Command, HealChange, HealSettings, JobChange, JobPace, Restraint, named,
 };
 use crate::node::Consistency;
 
@@ -125,7 +125,7 @@ impl<E: Env> Service<E> {
         if options.validate_only {
             check_version(&self.read_with_time(Consistency::Linearizable).await?.state)?;
         }
-        let change = KafkaChange::Job(JobChange::Heal(HealChange::Alter(settings)));
+        let change = Command::Job(JobChange::Heal(HealChange::Alter(settings)));
         self.write_for_kafka(&change, options).await.map(drop)
     }
 }

@@ -12,7 +12,7 @@ use crate::env::{Env, rt};
 use crate::kraft::api::PlannedMove;
 use crate::kraft::controller::{CHANGE_LIMIT, elect_preferred_leaders};
 use crate::kraft::metadata::{
-    JobChange, JobGoal, JobMove, KafkaChange, PartitionKey, State, StoredJob, Timestamp,
+    Command, JobChange, JobGoal, JobMove, PartitionKey, State, StoredJob, Timestamp,
 };
 use crate::kraft::mover::{Copies, Mover, Sight, Step};
 use crate::kraft::service::plans::{FULL_PATIENCE, Planner};
@@ -36,7 +36,7 @@ pub(in crate::kraft::service) async fn propose<E: Env>(
     term: Term,
     change: JobChange,
 ) -> Result<(), ServiceError> {
-    node.propose_extension_in(term, &KafkaChange::Job(change), CHANGE_LIMIT).await??;
+    node.propose_extension_in(term, &Command::Job(change), CHANGE_LIMIT).await??;
     Ok(())
 }
 

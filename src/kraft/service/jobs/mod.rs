@@ -13,8 +13,8 @@ use crate::kraft::api::{
 };
 use crate::kraft::metadata::limits::EPOCH_MAX;
 use crate::kraft::metadata::{
-    BrokerId, JobChange, JobGoal, JobPace, JobScope, KafkaChange, Rejection, RejectionCode,
-    ScopedGoal, State, StoredJob,
+    BrokerId, Command, JobChange, JobGoal, JobPace, JobScope, Rejection, RejectionCode, ScopedGoal,
+    State, StoredJob,
 };
 use crate::machine::Replicated;
 use crate::node::{Consistency, ProposeError, ReadError};
@@ -208,7 +208,7 @@ impl<E: Env> Service<E> {
         if options.validate_only {
             self.read_for_jobs().await?;
         }
-        let change = KafkaChange::Job(JobChange::Cordon { brokers, is_cordoned });
+        let change = Command::Job(JobChange::Cordon { brokers, is_cordoned });
         self.write_for_kafka(&change, options).await.map(drop)
     }
 
@@ -235,7 +235,7 @@ impl<E: Env> Service<E> {
             let jobs = view.state.preview_jobs(stamp, &change)?;
             (view, stamp, Some(jobs))
         } else {
-            let stamp = self.write_for_kafka(&KafkaChange::Job(change), options).await?.timestamp();
+            let stamp = self.write_for_kafka(&Command::Job(change), options).await?.timestamp();
             let view = self.node().read(Consistency::Linearizable, deadline.left()).await;
             (view.map_err(|_| ProposeError::Unknown)?, stamp, None)
         };

@@ -10,14 +10,13 @@ use std::time::Duration;
 pub(super) use self::preflight::Duties;
 use self::preflight::{MigrationRequest, Preflight, Report, Verdict};
 use super::deadline::Deadline;
-use super::signing::Command;
 use super::{Service, ServiceError, View, WriteOptions};
 use crate::env::Env;
 use crate::kraft::api::{ExportedController, KafkaMigration};
 use crate::kraft::controller::FencingGuard;
 use crate::kraft::metadata::{
-    BrokerId, Change, Incarnation, KafkaChange, KafkaMode, KafkaVoter, Phase, Rejection,
-    RejectionCode, State, Switch,
+    BrokerId, Change, Command, Incarnation, KafkaMode, KafkaVoter, Phase, Rejection, RejectionCode,
+    State, Switch,
 };
 use crate::machine::{self, Applied, Replicated};
 use crate::node::{Consistency, ProposeError, ReadError};
@@ -176,7 +175,7 @@ impl<E: Env> Service<E> {
             state.unarrived_brokers().filter(|id| ids.contains(id) && !options.validate_only);
         for it in stopped.filter_map(|id| state.broker(&id.into())).map(|it| &it.fields) {
             let broker = Incarnation { broker_id: it.broker_id, broker_epoch: it.broker_epoch };
-            match self.propose(Command::Plain(&Change::FenceBroker(broker)), None, &deadline).await
+            match self.propose(&Command::Plain(Change::FenceBroker(broker)), None, &deadline).await
             {
                 // A new process has replaced it, or the phase is over.
                 Ok(_) | Err(ServiceError::Rejected(_)) => {}
@@ -287,14 +286,14 @@ impl<E: Env> Service<E> {
         deadline: &Deadline<E>,
     ) -> Outcome {
         let (node, turn, mut after) = (self.node(), mode(state)?.succession.turn, None);
-        match &step.map(|step| KafkaChange::Switch { turn, step }) {
+        match &step.map(|step| Command::Switch { turn, step }) {
             None => {}
             Some(change) if options.validate_only => {
-                self.audit_check(Command::Kafka(change));
-                _ = state.preview_order(state.last_change(), change.into())?;
+                self.audit_check(change);
+                _ = state.preview_command(state.last_change(), change)?;
             }
             Some(change) => {
-                self.propose(Command::Kafka(change), options.idempotency, deadline).await?;
+                self.propose(change, options.idempotency, deadline).await?;
                 let view = node.read(Consistency::Linearizable, deadline.left()).await;
                 after = Some(view.map_err(|_| ProposeError::Unknown)?);
             }

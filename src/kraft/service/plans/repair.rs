@@ -13,7 +13,7 @@ use crate::env::Env;
 use crate::kraft::api::{RepairAnswer, RepairPlan, RepairRequest};
 use crate::kraft::controller::{self, Comparison};
 use crate::kraft::metadata::{
-    BrokerId, BrokerStatus, ChosenLeader, ChosenLeaders, ElectionCause, JobGoal, KafkaChange,
+    BrokerId, BrokerStatus, ChosenLeader, ChosenLeaders, Command, ElectionCause, JobGoal,
     PartitionRecord, Rejection, RejectionCode, Revival, State, Timestamp, Vacancy,
 };
 use crate::kraft::service::{Service, ServiceError, View, WriteOptions};
@@ -81,13 +81,13 @@ impl<E: Env> Service<E> {
         }
         let choices = chosen.iter().map(|(choice, _)| choice.clone());
         let change = if view.state.compares_logs() {
-            KafkaChange::InstallLeaders(ChosenLeaders {
+            Command::InstallLeaders(ChosenLeaders {
                 cause: ElectionCause::Repair,
                 asked: request.offset,
                 choices: choices.collect(),
             })
         } else {
-            KafkaChange::Repair(choices.map(|it| it.revival).collect())
+            Command::Repair(choices.map(|it| it.revival).collect())
         };
         drop(view);
         self.write_for_kafka(&change, WriteOptions::new(None, validate_only)).await?;

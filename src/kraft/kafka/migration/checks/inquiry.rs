@@ -16,7 +16,7 @@ use crate::kraft::kafka::protocol::admin::{ConfigQuery, DescribeConfigsRequest};
 use crate::kraft::kafka::protocol::{code, resource};
 use crate::kraft::kafka::sight::inquiry::{Answer, Inquiry, Process, Role};
 use crate::kraft::kafka::sight::settings::Settings;
-use crate::kraft::metadata::{BrokerId, Fallbacks, KafkaChange, KafkaMode, Phase, State};
+use crate::kraft::metadata::{BrokerId, Command, Fallbacks, KafkaMode, Phase, State};
 use crate::kraft::service::preflight::SETTLING;
 use crate::node::REQUEST_DEADLINE;
 
@@ -215,7 +215,7 @@ impl<E: Env> Front<E> {
             return true;
         }
         drop(view);
-        let change = KafkaChange::NoteSettings(fallbacks);
+        let change = Command::NoteSettings(fallbacks);
         matches!(node.propose_extension_in(term, &change, REQUEST_DEADLINE).await, Ok(Ok(_)))
     }
 }

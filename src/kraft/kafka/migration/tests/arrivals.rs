@@ -17,7 +17,7 @@ fn without_its_leader() -> Shadow {
     shadow.lead();
     shadow.step(Switch::Arrive(id(1))).unwrap();
     let broker = Incarnation { broker_id: id(1), broker_epoch: 1_u64.try_into().unwrap() };
-    shadow.run(&KafkaChange::Trusted(Change::FenceBroker(broker))).unwrap();
+    shadow.run(&Command::Trusted(Change::FenceBroker(broker))).unwrap();
     assert_eq!((shadow.partition().leader, shadow.partition().isr), (-1, vec![2, 3]));
     shadow
 }

@@ -13,8 +13,8 @@ use crate::kraft::kafka::protocol::brokers::BrokerListener;
 use crate::kraft::kafka::protocol::records::{self, LogRecord};
 use crate::kraft::kafka::{KafkaOptions, encoder, render, snapshots};
 use crate::kraft::metadata::{
-    Claim, Inherited, KafkaChange, KafkaVoter, Parcel, Position, State, Succession, Switch,
-    Timestamp, Uuid,
+    Claim, Command, Inherited, KafkaVoter, Parcel, Position, State, Succession, Switch, Timestamp,
+    Uuid,
 };
 use crate::machine::{Extension, Machine, Progress, Snapshot};
 
@@ -114,7 +114,7 @@ impl Shadow {
             clock: 1_000_000,
         };
         this.step(Switch::Shadow).unwrap();
-        this.run(&KafkaChange::Announce(KafkaOptions::new("h:1").controller(1).unwrap())).unwrap();
+        this.run(&Command::Announce(KafkaOptions::new("h:1").controller(1).unwrap())).unwrap();
         this.step(Switch::Meet {
             cluster_id: "c".into(),
             voters: voters(),
@@ -143,7 +143,7 @@ impl Shadow {
     }
 
     /// Applies a command, and checks that a node could restart from the state.
-    fn run(&mut self, change: &KafkaChange) -> Result<(), String> {
+    fn run(&mut self, change: &Command) -> Result<(), String> {
         let (now, before) = (self.tick(), encode_versioned(&self.state.written()));
         let outcome = match change.begin(&mut self.state, now) {
             Progress::Done(outcome) => outcome,
@@ -159,7 +159,7 @@ impl Shadow {
     }
 
     fn step(&mut self, step: Switch) -> Result<(), String> {
-        self.run(&KafkaChange::Switch {
+        self.run(&Command::Switch {
             turn: self.state.kafka().map_or(0, |it| it.succession.turn),
             step,
         })

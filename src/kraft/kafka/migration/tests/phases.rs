@@ -16,25 +16,25 @@ fn hand_back() -> Switch {
 #[test]
 fn only_a_leading_cluster_takes_an_offset_and_nothing_thaws_a_handback() {
     let mut shadow = Shadow::new();
-    assert!(shadow.run(&KafkaChange::Idle).unwrap_err().contains("is a shadow"));
+    assert!(shadow.run(&Command::Idle).unwrap_err().contains("is a shadow"));
     shadow.take_over();
     shadow.step(Switch::Freeze(voters())).unwrap();
-    assert!(shadow.run(&KafkaChange::Idle).unwrap_err().contains("is frozen"));
-    shadow.step(Switch::Thaw).and_then(|()| shadow.run(&KafkaChange::Idle)).unwrap();
+    assert!(shadow.run(&Command::Idle).unwrap_err().contains("is frozen"));
+    shadow.step(Switch::Thaw).and_then(|()| shadow.run(&Command::Idle)).unwrap();
     shadow.step(hand_back()).unwrap();
-    assert!(shadow.run(&KafkaChange::Idle).unwrap_err().contains("handback"));
+    assert!(shadow.run(&Command::Idle).unwrap_err().contains("handback"));
     for step in [Switch::Thaw, Switch::Lead, Switch::Outbid(5), Switch::Freeze(voters())] {
         shadow.step(step).unwrap_err();
     }
-    shadow.run(&KafkaChange::Announce(KafkaOptions::new("h:2").controller(2).unwrap())).unwrap();
+    shadow.run(&Command::Announce(KafkaOptions::new("h:2").controller(2).unwrap())).unwrap();
     assert_eq!(shadow.log(0).last().unwrap().decode(), Ok(render::kafka_voters(&voters())));
 }
 
 #[test]
 fn a_snapshot_has_the_voters_of_the_log_while_the_nodes_change() {
     fn change_nodes(shadow: &mut Shadow, node: u64) {
-        let at = |addr| KafkaChange::Announce(KafkaOptions::new(addr).controller(node).unwrap());
-        for change in [at("joined:1"), at("moved:1"), KafkaChange::Retire(node - 1)] {
+        let at = |addr| Command::Announce(KafkaOptions::new(addr).controller(node).unwrap());
+        for change in [at("joined:1"), at("moved:1"), Command::Retire(node - 1)] {
             shadow.run(&change).unwrap();
             let is_voters = |it: &LogRecord| matches!(it, LogRecord::Voters(_));
             let snapshot = Batch::read_all(&snapshots::encode(&shadow.state, 0)).unwrap();
@@ -63,8 +63,7 @@ fn a_snapshot_has_the_voters_of_the_log_while_the_nodes_change() {
 fn a_step_from_before_a_seal_cannot_undo_it() {
     let mut shadow = Shadow::new();
     shadow.step(Switch::Stand).unwrap();
-    let late =
-        KafkaChange::Switch { turn: shadow.own().turn, step: Switch::Release { setback: None } };
+    let late = Command::Switch { turn: shadow.own().turn, step: Switch::Release { setback: None } };
     shadow.seal(2).unwrap();
     assert!(shadow.run(&late).is_err() && shadow.seal(2).is_err());
 }
@@ -148,7 +147,7 @@ fn a_restored_cluster_continues_no_switch_and_calls_no_signpost() {
     leader.restore();
     assert!(leader.own().is_muted && leader.step(Switch::Outbid(1 << 22)).is_err());
     leader.step(Switch::Confirm).and_then(|()| leader.step(Switch::Outbid(1 << 22))).unwrap();
-    leader.run(&KafkaChange::Idle).unwrap();
+    leader.run(&Command::Idle).unwrap();
     assert!(leader.state.kafka_position().epoch > 1 << 22);
 }
 

@@ -14,7 +14,7 @@ fn rescued(further: &[LogRecord]) -> (Shadow, String) {
     leader.state = state;
     leader.state.declare_rescue(1);
     leader.restore();
-    leader.run(&KafkaChange::Idle).unwrap();
+    leader.run(&Command::Idle).unwrap();
     assert_eq!(leader.state.takeover_obstacles(), [""; 0]);
     (leader, omissions.join("\n"))
 }

@@ -24,7 +24,7 @@ fn leader(version: u32, configs: &[(&str, &str)]) -> Shadow {
 fn tell(leader: &mut Shadow, change: fn(Incarnation) -> Change, brokers: &[u32]) {
     for id in brokers.iter().copied() {
         let (broker_id, broker_epoch) = (id.try_into().unwrap(), u64::from(id).try_into().unwrap());
-        leader.run(&KafkaChange::Trusted(change(Incarnation { broker_id, broker_epoch }))).unwrap();
+        leader.run(&Command::Trusted(change(Incarnation { broker_id, broker_epoch }))).unwrap();
     }
 }
 
@@ -61,7 +61,7 @@ fn an_upgrade_ends_only_the_claims_from_a_minimum_that_was_read_too_high() {
 fn remote_storage_in_any_spelling_keeps_its_guards() {
     for (name, value) in [("remote.storage.enable", "false"), ("local.retention.ms", "11")] {
         let operation = ConfigOperation::Set(value.parse().unwrap());
-        let change = KafkaChange::AlterConfigs {
+        let change = Command::AlterConfigs {
             resource: KafkaResource::Cluster(ConfigResource::Topic("t".parse().unwrap())),
             changes: vec![ConfigChange { name: name.parse().unwrap(), operation }],
             is_whole: false,

@@ -13,7 +13,7 @@ fn alter(leader: &mut Shadow, user: &str, exists: bool) -> Result<(), String> {
     let kind = ScramMechanism::Sha256;
     let changes =
         vec![(kind, exists.then(|| kind.derive(b"p", leader.clock.to_be_bytes().into(), 1)))];
-    leader.run(&KafkaChange::AlterScram { user: user.into(), changes })
+    leader.run(&Command::AlterScram { user: user.into(), changes })
 }
 
 /// The users of a broker that reads the whole log, if each delta has its removals first.
@@ -38,10 +38,10 @@ fn replayed(leader: &Shadow) -> BTreeSet<String> {
 /// The first no-op must restore the user b, and the second one must be plain.
 fn assert_restored(mut leader: Shadow) {
     assert_eq!(replayed(&leader), [].into());
-    leader.run(&KafkaChange::Idle).unwrap();
+    leader.run(&Command::Idle).unwrap();
     assert_eq!(replayed(&leader), ["b".to_owned()].into());
     let end = leader.state.next_offset().get();
-    leader.run(&KafkaChange::Idle).unwrap();
+    leader.run(&Command::Idle).unwrap();
     assert_eq!(leader.log(end).len(), 1);
 }
 

@@ -17,7 +17,7 @@ use super::{Decider, Decision};
 use crate::kraft::metadata::limits::{ENDED_JOBS_MAX, HISTORY_WINDOW, OPEN_JOBS_MAX, REPLICAS_MAX};
 use crate::kraft::metadata::state::{Entry, Jobs, State};
 use crate::kraft::metadata::{
-    BrokerId, JobAction, JobChange, JobGoal, JobOutlook, JobPace, JobState, Op, PartitionId,
+    BrokerId, JobAction, JobChange, JobGoal, JobOutlook, JobPace, JobState, PartitionId,
     PartitionKey, Rejection, RejectionCode, ScopedGoal, StoredJob, Timestamp, TopicName,
 };
 
@@ -45,7 +45,7 @@ impl State {
         now: Timestamp,
         change: &JobChange,
     ) -> Result<Jobs, Rejection> {
-        Decider { state: self, now }.check_phase(&Op::Job(change))?;
+        Decider { state: self, now }.check_phase_of_job(change)?;
         Decider { state: self, now }.draft(change).map(|(jobs, _)| jobs)
     }
 

@@ -9,8 +9,8 @@ use crate::kraft::metadata::decide::Decider;
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::State;
 use crate::kraft::metadata::{
-    BrokerRef, BrokerStatus, ConfigRecord, ConfigResource, CreatePartition, LeaderChoice,
-    METADATA_VERSION, Op, PartitionId, Rejection, RejectionCode, TopicRecord, UpdateBroker, level,
+    BrokerRef, BrokerStatus, Change, ConfigRecord, ConfigResource, CreatePartition, LeaderChoice,
+    METADATA_VERSION, PartitionId, Rejection, RejectionCode, TopicRecord, UpdateBroker, level,
 };
 
 /// The name under which brokers fetch the metadata.
@@ -112,22 +112,22 @@ impl Decider<'_> {
     /// Refuses a change that did not come through Kafka's protocol, if it would do harm.
     pub(in crate::kraft::metadata::decide) fn check_harmless(
         &self,
-        op: &Op<'_>,
+        change: &Change,
     ) -> Result<(), Rejection> {
-        let harm = match op {
-            Op::RegisterBroker(..) | Op::AlterPartition(_) => Some(ONLY_BROKERS),
-            Op::UnregisterBroker(change) => self.harm_of_closing(&change.broker),
-            Op::UpdateBroker(UpdateBroker { broker, status, .. }) => match status {
+        let harm = match change {
+            Change::RegisterBroker(_) | Change::AlterPartition(_) => Some(ONLY_BROKERS),
+            Change::UnregisterBroker(change) => self.harm_of_closing(&change.broker),
+            Change::UpdateBroker(UpdateBroker { broker, status, .. }) => match status {
                 Some(BrokerStatus::Closed) => self.harm_of_closing(broker),
                 _ => Some("a broker reports its own address and status; change or stop the broker"),
             },
-            Op::CreateTopic(topic) if topic.name.as_str() == METADATA_TOPIC => {
+            Change::CreateTopic(topic) if topic.name.as_str() == METADATA_TOPIC => {
                 Some("this name is reserved for the metadata itself")
             }
-            Op::CreateTopic(topic) if topic.layout.is_none() => {
+            Change::CreateTopic(topic) if topic.layout.is_none() => {
                 Some("a topic needs partitions; send `partitions` or `assignments`")
             }
-            Op::CreatePartition(partition) => self.harm_of_partition(partition),
+            Change::CreatePartition(partition) => self.harm_of_partition(partition),
             _ => None,
         };
         harm.map_or(Ok(()), |harm| {

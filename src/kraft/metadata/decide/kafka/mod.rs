@@ -16,8 +16,8 @@ use crate::kraft::metadata::feature::{ELR_VERSION, levels_at};
 use crate::kraft::metadata::record::Controllers;
 use crate::kraft::metadata::state::{Entry, KafkaMode, State, kraft_version};
 use crate::kraft::metadata::{
-    BrokerId, FEATURES, FeatureLevelRecord, Founding, KafkaController, Phase, Rejection,
-    RejectionCode, Stamped, Timestamp, level,
+    BrokerId, FEATURES, FeatureLevelRecord, KafkaController, Phase, Rejection, RejectionCode,
+    Stamped, Timestamp, level,
 };
 use crate::raft::NodeId;
 
@@ -33,10 +33,11 @@ pub(in crate::kraft::metadata) use self::switch::mend;
 pub(in crate::kraft::metadata) fn decide_after_search(
     state: &State,
     now: Timestamp,
-    founding: &Founding,
+    cluster_id: &str,
+    level: Option<u16>,
     obstacle: Option<String>,
 ) -> Result<Decision, Rejection> {
-    Decider { state, now }.enable_unless(founding, obstacle)
+    Decider { state, now }.enable_unless(cluster_id, level, obstacle)
 }
 
 fn off(message: impl Into<String>) -> Rejection {
@@ -61,25 +62,32 @@ impl Decider<'_> {
         self.state.kafka().ok_or_else(|| off("Kafka mode is off; run `yakt kafka enable`"))
     }
 
-    pub(super) fn enable(&self, founding: &Founding) -> Result<Decision, Rejection> {
+    /// Without a `level` of `metadata.version`, all levels stay.
+    pub(super) fn enable(
+        &self,
+        cluster_id: &str,
+        level: Option<u16>,
+        only_if_unused: bool,
+    ) -> Result<Decision, Rejection> {
         if self.state.kafka.is_some() {
             return Ok(Decision::default());
         }
-        if founding.only_if_unused && !self.state.is_unused() {
+        if only_if_unused && !self.state.is_unused() {
             return Err(off("the cluster has had brokers or topics; run `yakt kafka enable`"));
         }
-        self.enable_unless(founding, self.state.kafka_obstacles().next())
+        self.enable_unless(cluster_id, level, self.state.kafka_obstacles().next())
     }
 
     fn enable_unless(
         &self,
-        founding: &Founding,
+        cluster_id: &str,
+        level: Option<u16>,
         obstacle: Option<String>,
     ) -> Result<Decision, Rejection> {
         if let Some(obstacle) = obstacle {
             return Err(off(format!("Kafka mode cannot be turned on yet: {obstacle}")));
         }
-        let levels: Vec<_> = match founding.level {
+        let levels: Vec<_> = match level {
             Some(level) => levels_at(level.clamp(level::OLDEST, level::NEWEST)).into(),
             None => {
                 FEATURES.iter().map(|it| (it.name, self.state.feature_level(it.name))).collect()
@@ -91,7 +99,7 @@ impl Decider<'_> {
             Some(Stamped { timestamp: self.now, fields })
         });
         let mut decision = Decision::record(kraft_version(self.now));
-        decision.steps.push_front(Step::Enable(founding.cluster_id.clone()));
+        decision.steps.push_front(Step::Enable(cluster_id.to_owned()));
         decision.steps.extend(configs.into_iter().flatten());
         decision.steps.extend(levels.map(|level| Step::Replay(level.into())));
         Ok(decision)

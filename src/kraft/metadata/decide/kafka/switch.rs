@@ -7,8 +7,9 @@ use crate::kraft::metadata::decide::{Decider, Decision};
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::{Entry, Row, Slot, State, Tail, kraft_version};
 use crate::kraft::metadata::{
-    BrokerId, Claim, Election, FeatureLevelRecord, JobChange, KafkaVoter, METADATA_VERSION, Op,
-    Parcel, Phase, RecordOffset, Rejection, RejectionCode, Switch, Timestamp, level, named,
+    BrokerId, Change, Claim, Command, Election, FeatureLevelRecord, JobChange, KafkaVoter,
+    METADATA_VERSION, Parcel, Phase, RecordOffset, Rejection, RejectionCode, Switch, Timestamp,
+    level, named,
 };
 
 /// The states of an unfinished migration from `ZooKeeper`.
@@ -102,28 +103,58 @@ impl State {
 }
 
 impl Decider<'_> {
-    /// Refuses an operation that would take an offset which belongs to Kafka's controllers.
+    /// Refuses a command that would take an offset which belongs to Kafka's controllers.
     pub(in crate::kraft::metadata::decide) fn check_phase(
         &self,
-        op: &Op<'_>,
+        command: &Command,
     ) -> Result<(), Rejection> {
-        match op {
+        match command {
+            Command::Plain(change) | Command::Trusted(change) => self.check_phase_of_change(change),
+            Command::Job(change) => self.check_phase_of_job(change),
             // Any other node is admitted, because it may have to complete the switch.
-            Op::Announce(new) if self.state.seal_uses(self.now, new.id) => {
+            Command::Announce(new) if self.state.seal_uses(self.now, new.id) => {
                 self.state.check_control()
             }
-            Op::Switch(_, Switch::Forget(_) | Switch::Freeze(_))
+            Command::Switch { step: Switch::Forget(_) | Switch::Freeze(_), .. }
                 if self.state.phase() == Phase::Leading =>
             {
                 self.state.check_arrivals()
             }
-            Op::ElectLeaders(it) if it.election == Election::Unclean => self.state.check_arrivals(),
-            Op::Job(JobChange::Start { .. })
-            | Op::UpdateFeature(_)
-            | Op::UpdateFeatures(_)
-            | Op::Repair(_)
-            | Op::InstallLeaders(_) => self.state.check_arrivals(),
-            Op::Note(_) | Op::Switch(..) | Op::Announce(_) | Op::Retire(_) => Ok(()),
+            Command::UpdateFeatures(_) | Command::Repair(_) | Command::InstallLeaders(_) => {
+                self.state.check_arrivals()
+            }
+            Command::RaiseEpoch
+            | Command::NoteSnapshot(_)
+            | Command::NoteSettings(_)
+            | Command::NoteSilences(_)
+            | Command::NoteUnreached(_)
+            | Command::AlterGuardRails(_)
+            | Command::Switch { .. }
+            | Command::Announce(_)
+            | Command::Retire(_) => Ok(()),
+            _ => self.state.check_control(),
+        }
+    }
+
+    pub(in crate::kraft::metadata::decide) fn check_phase_of_change(
+        &self,
+        change: &Change,
+    ) -> Result<(), Rejection> {
+        match change {
+            Change::ElectLeaders(it) if it.election == Election::Unclean => {
+                self.state.check_arrivals()
+            }
+            Change::UpdateFeature(_) => self.state.check_arrivals(),
+            _ => self.state.check_control(),
+        }
+    }
+
+    pub(in crate::kraft::metadata::decide) fn check_phase_of_job(
+        &self,
+        change: &JobChange,
+    ) -> Result<(), Rejection> {
+        match change {
+            JobChange::Start { .. } => self.state.check_arrivals(),
             _ => self.state.check_control(),
         }
     }

@@ -12,7 +12,7 @@ use super::{Action, Counts, Event, Field, Head, Kind, Lane, fields_in};
 use crate::audit::Author;
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::jobs::Jobs;
-use crate::kraft::metadata::{Note, Op, RecordOffset, State, Timestamp};
+use crate::kraft::metadata::{Change, Command, RecordOffset, State, Timestamp};
 use crate::quote::shortened;
 
 /// Largest number of fields in an event.
@@ -120,22 +120,63 @@ impl State {
         self.rules.has(Rule::History)
     }
 
-    /// Begins the event of `op`, before that changes anything.
+    /// Begins the event of `command`, before that changes anything.
     pub(in crate::kraft::metadata) fn open_event(
         &mut self,
-        op: &Op<'_>,
+        command: &Command,
         author: Option<Author<&str>>,
     ) {
-        let subject = self.subject(op).filter(|_| self.keeps_history());
-        let Some(Subject { action, lane, object: (kind, name) }) = subject else { return };
-        let is_periodic = matches!(op, Op::ElectLeaders(_)) && author.is_none();
+        if let Command::Plain(change) | Command::Trusted(change) = command {
+            return self.open_change_event(change, author);
+        }
+        let Some(mut draft) = self.subject(command).and_then(|it| self.draft_of(it, author)) else {
+            return;
+        };
+        match command {
+            Command::Job(_) => draft.jobs = Some(Arc::clone(&self.jobs)),
+            Command::Switch { .. } => {
+                draft.jobs = Some(Arc::clone(&self.jobs));
+                draft.offset = None;
+            }
+            Command::AlterGuardRails(change) => {
+                draft.note_guard_rails(self.guard_rails(), &self.guard_rails().with(change));
+            }
+            _ => {}
+        }
+        self.draft = Some(draft);
+    }
+
+    /// Like [`open_event`](Self::open_event), for a bare change.
+    pub(in crate::kraft::metadata) fn open_change_event(
+        &mut self,
+        change: &Change,
+        author: Option<Author<&str>>,
+    ) {
+        let is_by_leader = author.is_none();
+        let Some(mut draft) = self.change_subject(change).and_then(|it| self.draft_of(it, author))
+        else {
+            return;
+        };
+        match change {
+            Change::ElectLeaders(_) if is_by_leader => draft.lane = Lane::Routine,
+            Change::CreatePartitions(it) => draft.total = Some(it.count),
+            _ => {}
+        }
+        self.draft = Some(draft);
+    }
+
+    fn draft_of(&self, subject: Subject<'_>, author: Option<Author<&str>>) -> Option<Draft> {
+        if !self.keeps_history() {
+            return None;
+        }
+        let Subject { action, lane, object: (kind, name) } = subject;
         let mut draft = Draft {
-            lane: if is_periodic { Lane::Routine } else { lane },
+            lane,
             text: Vec::with_capacity(USUAL_BYTES),
             action,
             head_bytes: 0,
             fields: 0,
-            jobs: matches!(op, Op::Job(_) | Op::Switch(..)).then(|| Arc::clone(&self.jobs)),
+            jobs: None,
             counts: Counts::default(),
             lists_partitions: matches!(
                 action,
@@ -148,16 +189,13 @@ impl State {
                     | Action::AlterHealing
             ),
             topics: Topics::default(),
-            offset: (!matches!(op, Op::Switch(..))).then_some(self.next_offset),
+            offset: Some(self.next_offset),
             partitions: self.partitions.len(),
-            total: if let Op::CreatePartitions(it) = op { Some(it.count) } else { None },
+            total: None,
         };
         draft.append(&Head { action, kind, name: &shortened(&name), author });
         draft.head_bytes = draft.text.len();
-        if let Op::Note(Note::GuardRails(change)) = op {
-            draft.note_guard_rails(self.guard_rails(), &self.guard_rails().with(change));
-        }
-        self.draft = Some(draft);
+        Some(draft)
     }
 
     /// Keeps the open event if its command was accepted, and has changed something.

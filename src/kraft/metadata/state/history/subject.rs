@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use super::{Action, Kind, Lane};
 use crate::kraft::metadata::security::acl;
 use crate::kraft::metadata::{
-    Acl, BrokerId, BrokerRef, ClientResource, ConfigResource, DivergentFetch, ElectionCause,
-    HealChange, JobChange, JobGoal, KafkaResource, Note, Op, QuotaEntity, State, Switch,
+    Acl, BrokerId, BrokerRef, Change, ClientResource, Command, ConfigResource, DivergentFetch,
+    ElectionCause, HealChange, JobChange, JobGoal, KafkaResource, QuotaEntity, State, Switch,
     TokenPeriod, Uuid,
 };
 use crate::quote::shortened;
@@ -105,33 +105,25 @@ const fn action_of(step: &Switch) -> Option<Action> {
 
 impl State {
     /// `None` for the leader's bookkeeping. An object that this state lacks is named by its id.
-    pub(crate) fn subject<'a>(&'a self, op: &Op<'a>) -> Option<Subject<'a>> {
+    pub(crate) fn subject<'a>(&'a self, command: &'a Command) -> Option<Subject<'a>> {
         use Action as A;
         use Lane::{Brokers, Layout, Removals, Routine, Settings};
 
         let (topic, broker) = (|it| self.topic_object(it), |id| numbered(Kind::Broker, id));
-        let (action, lane, object) = match *op {
-            Op::CreateTopic(it) => (A::CreateTopic, Layout, (Kind::Topic, it.name.as_str().into())),
-            // The service sends this for a name that it cannot find. It deletes nothing.
-            Op::DeleteTopic(it) if it.topic.is_nil() && self.topic(&it.topic).is_none() => {
-                return None;
+        let (action, lane, object) = match command {
+            Command::Plain(change) | Command::Trusted(change) => {
+                return self.change_subject(change);
             }
-            Op::DeleteTopic(it) => (A::DeleteTopic, Removals, topic(it.topic)),
-            Op::CreatePartitions(it) => (A::CreatePartitions, Layout, topic(it.topic)),
-            Op::CreatePartition(it) => (A::CreatePartitions, Layout, topic(it.topic)),
-            Op::ReassignPartition(it) | Op::ReassignEqually(it) => {
-                (A::ReassignPartition, Layout, topic(it.topic))
+            Command::ReassignEqually(it) => (A::ReassignPartition, Layout, topic(it.topic)),
+            Command::Register { broker: it, .. } => {
+                (A::RegisterBroker, Brokers, broker(it.broker_id))
             }
-            Op::ElectLeaders(it) => {
-                let topics = it.partitions.iter().map(|it| topic(it.0));
-                (A::ElectLeaders, Layout, common(topics, Kind::Cluster))
-            }
-            Op::Repair(all) => (
+            Command::Repair(all) => (
                 A::RepairPartitions,
                 Lane::Unclean,
                 common(all.iter().map(|it| topic(it.topic)), Kind::Cluster),
             ),
-            Op::InstallLeaders(it) => {
+            Command::InstallLeaders(it) => {
                 let asked =
                     if let ElectionCause::Request(all) = &it.cause { &all[..] } else { &[] };
                 let topics =
@@ -143,61 +135,102 @@ impl State {
                 };
                 (action, Lane::Unclean, common(topics.map(topic), Kind::Cluster))
             }
-            Op::NoteDivergence(_, DivergentFetch::Follows) => return None,
-            Op::NoteDivergence(it, _) => (A::RefuseBroker, Brokers, broker(it.broker_id)),
-            Op::AlterPartition(it) => (A::AlterPartition, Routine, topic(it.topic)),
-            Op::RegisterBroker(it, _) => (A::RegisterBroker, Brokers, broker(it.broker_id)),
-            Op::UpdateBroker(it) => (A::UpdateBroker, Brokers, self.broker_object(&it.broker)),
-            Op::UnregisterBroker(it) => {
-                (A::UnregisterBroker, Removals, self.broker_object(&it.broker))
+            Command::NoteDivergence(_, DivergentFetch::Follows) => return None,
+            Command::NoteDivergence(it, _) => (A::RefuseBroker, Brokers, broker(it.broker_id)),
+            Command::FailDirectories { broker: it, .. } => {
+                (A::FailDirectories, Brokers, broker(it.broker_id))
             }
-            Op::FenceBroker(it) => (A::FenceBroker, Brokers, broker(it.broker_id)),
-            Op::UnfenceBroker(it) => (A::UnfenceBroker, Brokers, broker(it.broker_id)),
-            Op::BeginShutdown(it) => (A::ShutDownBroker, Brokers, broker(it.broker_id)),
-            Op::FailDirectories(it, _) => (A::FailDirectories, Brokers, broker(it.broker_id)),
-            Op::Cordon(it, _) => (A::CordonDirectories, Routine, broker(it.broker_id)),
-            Op::AssignDirectories(it, _) => (A::AssignDirectories, Routine, broker(it.broker_id)),
-            Op::RegisterProducer(it) => {
-                (A::AllocateProducerIds, Routine, self.broker_object(&it.broker))
+            Command::Cordon { broker: it, .. } => {
+                (A::CordonDirectories, Routine, broker(it.broker_id))
             }
-            Op::AllocateProducerIds(it) => {
-                (A::AllocateProducerIds, Routine, broker(it.broker.broker_id))
+            Command::AssignDirectories { broker: it, .. } => {
+                (A::AssignDirectories, Routine, broker(it.broker_id))
             }
-            Op::AlterConfigs(it) => (A::AlterConfigs, Settings, of_configs(&it.resource)),
-            Op::AlterAnyConfigs { resource, .. } => {
+            Command::AlterConfigs { resource, .. } | Command::ForwardConfigs { resource, .. } => {
                 (A::AlterConfigs, Settings, of_any_configs(resource))
             }
-            Op::UpdateFeature(it) => {
-                (A::UpdateFeatures, Settings, (Kind::Feature, it.name.as_str().into()))
-            }
-            Op::UpdateFeatures(all) => {
+            Command::UpdateFeatures(all) => {
                 let names = all.iter().map(|it| (Kind::Feature, it.name.as_str().into()));
                 (A::UpdateFeatures, Settings, common(names, Kind::Feature))
             }
-            Op::AlterAcls { acls, exist } => {
-                let action = if exist { A::CreateAcls } else { A::DeleteAcls };
+            Command::AlterAcls { acls, exist } => {
+                let action = if *exist { A::CreateAcls } else { A::DeleteAcls };
                 let resources = acls.iter().map(|it| (Kind::Acl, acl_resource(it).into()));
                 (action, Settings, common(resources, Kind::Acl))
             }
-            Op::AlterScram(user, _) => (A::AlterUser, Settings, (Kind::User, user.into())),
-            Op::AlterQuotas(entity, _) => (A::AlterQuotas, Settings, of_quota(entity)),
-            Op::CreateToken(it) => (A::CreateToken, Settings, (Kind::Token, (&it.owner).into())),
-            Op::AlterToken { id, change, .. } => match change {
+            Command::AlterScram { user, .. } => (A::AlterUser, Settings, (Kind::User, user.into())),
+            Command::AlterQuotas { entity, .. } => (A::AlterQuotas, Settings, of_quota(entity)),
+            Command::CreateToken(it) => {
+                (A::CreateToken, Settings, (Kind::Token, (&it.owner).into()))
+            }
+            Command::AlterToken { id, change, .. } => match change {
                 TokenPeriod::Renew(_) => (A::RenewToken, Settings, self.token_object(id)),
                 TokenPeriod::Expire(_) => (A::ExpireToken, Settings, self.token_object(id)),
             },
-            Op::SweepTokens(_) => (A::ExpireToken, Routine, (Kind::Token, "".into())),
-            Op::RegisterController(it) => {
+            Command::SweepTokens { .. } => (A::ExpireToken, Routine, (Kind::Token, "".into())),
+            Command::RegisterController(it) => {
                 (A::RegisterController, Brokers, numbered(Kind::Controller, it.id))
             }
-            Op::UnregisterController(id) => {
+            Command::UnregisterController(id) => {
                 (A::UnregisterController, Removals, numbered(Kind::Controller, id))
             }
-            Op::Enable(_) => (A::EnableKafka, Removals, CLUSTER),
-            Op::Switch(_, step) => (action_of(step)?, Removals, CLUSTER),
-            Op::Job(change) => self.job_subject(change),
-            Op::Note(Note::GuardRails(_)) => (A::AlterGuardRails, Settings, CLUSTER),
-            Op::Announce(_) | Op::Retire(_) | Op::Idle | Op::Note(_) => return None,
+            Command::Enable { .. } | Command::Found { .. } => (A::EnableKafka, Removals, CLUSTER),
+            Command::Switch { step, .. } => (action_of(step)?, Removals, CLUSTER),
+            Command::Job(change) => self.job_subject(change),
+            Command::AlterGuardRails(_) => (A::AlterGuardRails, Settings, CLUSTER),
+            Command::Announce(_)
+            | Command::Retire(_)
+            | Command::Idle
+            | Command::RaiseEpoch
+            | Command::NoteSnapshot(_)
+            | Command::NoteSettings(_)
+            | Command::NoteSilences(_)
+            | Command::NoteUnreached(_) => return None,
+        };
+        Some(Subject { action, lane, object })
+    }
+
+    /// Like [`subject`](Self::subject), for a bare change.
+    pub(super) fn change_subject<'a>(&'a self, change: &'a Change) -> Option<Subject<'a>> {
+        use Action as A;
+        use Lane::{Brokers, Layout, Removals, Routine, Settings};
+
+        let (topic, broker) = (|it| self.topic_object(it), |id| numbered(Kind::Broker, id));
+        let (action, lane, object) = match change {
+            Change::CreateTopic(it) => {
+                (A::CreateTopic, Layout, (Kind::Topic, it.name.as_str().into()))
+            }
+            // The service sends this for a name that it cannot find. It deletes nothing.
+            Change::DeleteTopic(it) if it.topic.is_nil() && self.topic(&it.topic).is_none() => {
+                return None;
+            }
+            Change::DeleteTopic(it) => (A::DeleteTopic, Removals, topic(it.topic)),
+            Change::CreatePartitions(it) => (A::CreatePartitions, Layout, topic(it.topic)),
+            Change::CreatePartition(it) => (A::CreatePartitions, Layout, topic(it.topic)),
+            Change::ReassignPartition(it) => (A::ReassignPartition, Layout, topic(it.topic)),
+            Change::ElectLeaders(it) => {
+                let topics = it.partitions.iter().map(|it| topic(it.0));
+                (A::ElectLeaders, Layout, common(topics, Kind::Cluster))
+            }
+            Change::AlterPartition(it) => (A::AlterPartition, Routine, topic(it.topic)),
+            Change::RegisterBroker(it) => (A::RegisterBroker, Brokers, broker(it.broker_id)),
+            Change::UpdateBroker(it) => (A::UpdateBroker, Brokers, self.broker_object(&it.broker)),
+            Change::UnregisterBroker(it) => {
+                (A::UnregisterBroker, Removals, self.broker_object(&it.broker))
+            }
+            Change::FenceBroker(it) => (A::FenceBroker, Brokers, broker(it.broker_id)),
+            Change::UnfenceBroker(it) => (A::UnfenceBroker, Brokers, broker(it.broker_id)),
+            Change::BeginShutdown(it) => (A::ShutDownBroker, Brokers, broker(it.broker_id)),
+            Change::RegisterProducer(it) => {
+                (A::AllocateProducerIds, Routine, self.broker_object(&it.broker))
+            }
+            Change::AllocateProducerIds(it) => {
+                (A::AllocateProducerIds, Routine, broker(it.broker.broker_id))
+            }
+            Change::AlterConfigs(it) => (A::AlterConfigs, Settings, of_configs(&it.resource)),
+            Change::UpdateFeature(it) => {
+                (A::UpdateFeatures, Settings, (Kind::Feature, it.name.as_str().into()))
+            }
         };
         Some(Subject { action, lane, object })
     }
