@@ -52,10 +52,13 @@ pub(crate) struct Args<F: clap::Args> {
 
 /// The way in which a program serves its node. It may have a further listener.
 pub(super) trait Extension: Service {
-    /// The flags of the further listener.
+    /// Its own flags, such as those of the further listener.
     type NodeFlags: clap::Args;
     /// Its settings.
     type Listener: Default;
+
+    /// Applies its flags to the `options` of the node.
+    fn configure(_: &Self::NodeFlags, _options: &mut NodeOptions) {}
 
     /// The settings of the further listener, for the node on `host`.
     fn listener(
@@ -101,6 +104,7 @@ impl<S: Extension> Settings<S> {
     pub(super) fn of(args: &Args<S::NodeFlags>) -> Result<Self, Failure> {
         let (mut options, http) = args.flags.options()?;
         options.instance = args.instance;
+        S::configure(&args.further, &mut options);
         let (_, addr) = args.flags.identity()?;
         let further = S::listener(&args.further, &addr.host, &options)?;
         Ok(Self { options, http, further })

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use super::remote::{Endpoints, Positional};
 use super::{Failure, print, table};
 use crate::machine::{Version, Versions};
-use crate::node::{ClusterStatus, MemberStatus};
+use crate::node::{ClusterStatus, MemberStatus, PendingUpgrade};
 use crate::program_name::PROGRAM;
 use crate::raft::{NodeId, Unreachable};
 
@@ -190,10 +190,15 @@ pub(super) async fn print(remote: &Endpoints, cluster: &ClusterStatus) -> Result
     let columns =
         ["node", "role", "state", "voter", "matched", "raft", "http", "format", "machine"];
     print::result(format_args!("{title}\n{summary}{active}\n{}", table::table(columns, rows)))?;
-    if let Some(newest) = available(cluster) {
-        print::result(format_args!(
-            "every node supports {newest}; `{PROGRAM} upgrade` activates them"
-        ))?;
+    if let Some(PendingUpgrade { version, due_in_seconds, obstacle }) = &cluster.upgrade {
+        print::result(match (due_in_seconds, obstacle) {
+            (Some(seconds), _) => format!(
+                "next: {version}, due in {seconds} s; `{PROGRAM} upgrade` activates them sooner"
+            ),
+            (_, obstacle) => {
+                format!("next: {version}, but {}", print::line(obstacle.as_deref().unwrap_or("")))
+            }
+        })?;
     }
     for (id, Seen { failure, .. }) in &seen {
         if let Some((from, Unreachable { seconds, failures, reason, .. })) = failure {
@@ -213,11 +218,4 @@ fn range(versions: Option<Versions>, number: fn(Version) -> u32) -> String {
         Some((oldest, newest)) if oldest == newest => newest.to_string(),
         Some((oldest, newest)) => format!("{oldest}-{newest}"),
     }
-}
-
-/// The version that an upgrade would activate, if every member has reported it.
-fn available(cluster: &ClusterStatus) -> Option<Version> {
-    let mut reported = cluster.nodes.iter().map(|node| node.versions.map(|it| it.newest));
-    let (newest, active) = (reported.next()??, cluster.active_version?);
-    (reported.all(|other| other == Some(newest)) && !active.includes(newest)).then_some(newest)
 }

@@ -135,6 +135,7 @@ impl From<ProposeError> for Problem {
                 Self::internal()
             }
             ProposeError::TooNew { .. }
+            | ProposeError::TooOld(_)
             | ProposeError::FormatTooOld { .. }
             | ProposeError::UnknownToLeader(_) => {
                 Self::new(Code::UPGRADE_NEEDED, error.to_string())

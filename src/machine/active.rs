@@ -188,11 +188,14 @@ impl<M: Machine> Replicated<M> {
     /// Applies a command of the library. `is_first` says that no command came before it.
     pub(super) fn obey(&mut self, label: Label, now: Timestamp, is_first: bool) {
         let mut active = self.active();
-        let before = active.version.machine.max(M::OLDEST_VERSION);
+        let before = active.version;
         active.note(label);
-        for version in (before..=active.version.machine).skip(1) {
+        for version in (before.machine.max(M::OLDEST_VERSION)..=active.version.machine).skip(1) {
             self.machine.upgrade_to(now, version);
             active.since = if is_first { 0 } else { self.index };
+        }
+        if active.version != before && !is_first {
+            self.machine.note_upgrade(now, before, active.version);
         }
         if matches!(label, Label::Skip { .. }) {
             active.since = self.index;

@@ -62,6 +62,7 @@ pub(crate) mod caller;
 pub(crate) mod command;
 pub(crate) mod examination;
 mod extension;
+mod floor;
 mod history;
 mod idempotency;
 mod inspect;
@@ -84,6 +85,8 @@ pub use crate::codec::{UnsupportedVersion, Version, Versions};
 pub(crate) use active::Active;
 pub use caller::CallerId;
 pub use extension::Extension;
+#[doc(hidden)]
+pub use floor::Floor;
 pub use history::{HistoryId, InvalidHistoryId, Position};
 pub use idempotency::{
     IDEMPOTENCY_ENTRIES_MAX, IDEMPOTENCY_KEY_BYTES_MAX, IDEMPOTENCY_RETENTION, IdempotencyKey,
@@ -181,6 +184,10 @@ pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
     /// each state has only one valid encoding.
     #[doc(hidden)]
     const HAS_TESTED_SNAPSHOTS: bool = false;
+
+    /// With a floor, the cluster activates versions by itself.
+    #[doc(hidden)]
+    const FLOOR: Option<Floor> = None;
 
     /// A change. The proposer chooses all values that could differ between nodes, such as new ids
     /// and random numbers, and stores them in the command.
@@ -295,6 +302,25 @@ pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
     #[doc(hidden)]
     fn note_command_term(&mut self, term: u64) {
         let _ = term;
+    }
+
+    /// Called after [`upgrade_to`](Self::upgrade_to), unless the cluster is new.
+    #[doc(hidden)]
+    fn note_upgrade(&mut self, now: Timestamp, before: Version, after: Version) {
+        let _ = (now, before, after);
+    }
+
+    /// The reason why the cluster must not activate a version by itself now.
+    #[doc(hidden)]
+    fn upgrade_obstacle(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// The code of the refusal in the encoded `output`, if hashes must cover only that code.
+    #[doc(hidden)]
+    fn hashed_refusal(&self, output: &[u8]) -> Option<u32> {
+        let _ = output;
+        None
     }
 
     /// Reads a snapshot of format 1, or returns the empty state for `None`.

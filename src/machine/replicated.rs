@@ -1,5 +1,6 @@
 //! A machine with cluster time, a history and an idempotency table.
 
+use std::borrow::Cow;
 use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,7 @@ use super::{
     Active, Applied, CLOCK_MAX_MICROS, IDEMPOTENCY_ENTRIES_MAX, IdempotencyKey, Machine, Outcome,
     Progress, Proposal, STAMP_MAX_MICROS, Timestamp, Version,
 };
+use crate::codec::fingerprint::mix;
 use crate::codec::{self, DecodeError, Encoded, Parts};
 
 /// A digest hashes the state in pieces of this size, so it needs no copy of it.
@@ -64,7 +66,7 @@ struct Head<'a> {
     active: Option<(u32, uuid::Uuid, u64)>,
     last_stamp: Timestamp,
     history: &'a History,
-    answered: Vec<&'a Remembered>,
+    answered: Vec<Cow<'a, Remembered>>,
 }
 
 #[expect(clippy::ref_option, reason = "serde's signature")]
@@ -249,10 +251,11 @@ impl<M: Machine> Replicated<M> {
     ) -> Applied {
         let (effect, output) =
             match command::verify::<M, _>(output, self.active_version().machine, 1).0 {
-                Ok(it) => (
-                    EntryResult::Output((it.walk.fingerprint.values >> 32) as u32),
-                    it.bytes.into(),
-                ),
+                Ok(it) => {
+                    let code = self.machine.hashed_refusal(&it.bytes);
+                    let hash = code.map_or(it.walk.fingerprint.values, |code| mix(0, code.into()));
+                    (EntryResult::Output((hash >> 32) as u32), it.bytes.into())
+                }
                 Err(reason) => (EntryResult::Incomparable, NoOutput::Unreadable(reason).encode()),
             };
         self.effect = effect;
@@ -315,7 +318,7 @@ impl<M: Machine> Replicated<M> {
             active: self.active().written(),
             last_stamp: self.last_stamp,
             history: &self.history,
-            answered: self.answered.iter().collect(),
+            answered: self.answered.iter().map(Cow::Borrowed).collect(),
         };
         let terms = Some(&self.terms).filter(|terms| !terms.is_empty() || !self.tokens.is_empty());
         (head, Tail { terms, tokens: &self.tokens })
@@ -429,10 +432,20 @@ impl<M: Machine> Replicated<M> {
     /// even if one of them started from the other's snapshot. Computing it costs as much as a
     /// snapshot.
     pub fn digest(&self) -> u64 {
+        let (mut head, tail) = self.envelope();
+        for remembered in &mut head.answered {
+            if let Some(code) = self.machine.hashed_refusal(&remembered.output) {
+                remembered.to_mut().output = code.to_le_bytes().to_vec().into();
+            }
+        }
+        let Version { format, machine, .. } = self.active_version();
         let mut hash = Xxh3Default::new();
-        let Ok(()) = self.encode_in_pieces(DIGEST_PIECE_BYTES, |piece| {
-            hash.update(piece);
-            Ok::<_, std::convert::Infallible>(())
+        let (Ok(()), _) = in_form(machine, || {
+            let hashed = (head, self.machine.written(), tail);
+            codec::encode_in_pieces_as(format, &hashed, DIGEST_PIECE_BYTES, |piece| {
+                hash.update(piece);
+                Ok::<_, std::convert::Infallible>(())
+            })
         });
         hash.digest()
     }

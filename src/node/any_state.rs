@@ -31,6 +31,7 @@ pub(super) trait AnyState: Any + Send + Sync {
     fn position(&self) -> Option<Position>;
     fn continues(&self, earlier: Position) -> bool;
     fn active(&self) -> Active;
+    fn upgrade_obstacle(&self) -> Option<&'static str>;
     #[cfg_attr(not(feature = "http"), expect(dead_code, reason = "only HTTP has tokens"))]
     fn tokens(&self) -> &Tokens;
     fn is_retry(&self, proposal: &Proposal) -> bool;
@@ -101,6 +102,10 @@ impl<M: Machine> AnyState for Replicated<M> {
 
     fn active(&self) -> Active {
         self.active()
+    }
+
+    fn upgrade_obstacle(&self) -> Option<&'static str> {
+        M::upgrade_obstacle(self)
     }
 
     fn tokens(&self) -> &Tokens {

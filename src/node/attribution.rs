@@ -55,7 +55,7 @@ impl<E: Env> Member<E> {
             return Ok(command);
         }
         let needed = Version::with_callers(since);
-        let mut active = self.images.borrow().state().active().version;
+        let mut active = self.active_version();
         if !active.includes(needed) {
             active = self.current_version(deadline).await?;
         }

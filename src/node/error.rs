@@ -154,6 +154,10 @@ pub enum ProposeError {
         /// The active version of the machine.
         active: u32,
     },
+    /// The cluster has a version that this program only replays. The text names the remedy. The
+    /// command was not applied.
+    #[error("{0}")]
+    TooOld(String),
     /// The command could make the state larger than the leader's
     /// [quota](super::NodeOptions::quota). It was not applied.
     #[error(
@@ -283,7 +287,8 @@ pub enum SnapshotError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum UpgradeError {
-    /// The text names the members that do not support the newest version. Nothing was changed.
+    /// The text names the members that do not support the newest version, or hold the active one.
+    /// Nothing was changed.
     #[error("{0}")]
     Outdated(String),
     /// A member does not answer, or the members are being changed. Nothing was changed.

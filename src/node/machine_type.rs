@@ -16,7 +16,9 @@ use super::options::NodeOptions;
 use crate::codec::DecodeError;
 use crate::env::{Env, catch_bug, rt};
 use crate::machine::command::Instruction;
-use crate::machine::{COMMAND_BYTES_MAX, Machine, Proposal, Replicated, Timestamp, Versions};
+use crate::machine::{
+    COMMAND_BYTES_MAX, Floor, Machine, Proposal, Replicated, Timestamp, Versions,
+};
 use crate::raft::companion::{AnyCompanion, Companion};
 use crate::raft::state_machine::{SnapshotDue, StateMachine};
 use crate::raft::storage::{LogStore, OpenError, SnapshotStore};
@@ -33,6 +35,8 @@ pub(super) type Opener<M> =
 /// The type of a node's machine, as a value.
 pub(super) trait MachineType<E: Env>: Any + Send + Sync {
     fn versions(&self) -> Versions;
+
+    fn floor(&self) -> Option<Floor>;
 
     /// Checks a command before it enters the log. An undecodable command would stop every node that
     /// applies it. A command too large for a message would stop replication.
@@ -76,6 +80,10 @@ pub(super) struct TypeOf<M> {
 impl<E: Env, M: Machine> MachineType<E> for TypeOf<M> {
     fn versions(&self) -> Versions {
         Versions::of::<M>()
+    }
+
+    fn floor(&self) -> Option<Floor> {
+        M::FLOOR
     }
 
     fn check(&self, command: &Bytes) -> Result<(), String> {

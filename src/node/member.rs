@@ -18,8 +18,9 @@ use super::ledger::Ledger;
 use super::rivalry::Rivals;
 use super::service::ServiceSlot;
 use super::setup::{BACKUPS_MAX, Setup};
+use super::versions::Outlook;
 use crate::env::{Env, rt};
-use crate::machine::{Timestamp, Versions};
+use crate::machine::{Timestamp, Version, Versions};
 use crate::quiet::Quiet;
 use crate::raft::candidacy::Candidacy;
 use crate::raft::companion::AnyCompanion;
@@ -97,6 +98,10 @@ pub(super) struct TaskState<E: Env> {
     /// The versions that each member reported last, by its data directory. They are only shown to
     /// operators. Decisions need a new report, because a member may have returned to its old program.
     pub(super) reports: crate::sync::Mutex<BTreeMap<Uuid, Versions>>,
+    /// The prospect of the next upgrade after the last round of reports, and the time of that round.
+    pub(super) outlook: crate::sync::Mutex<Option<(Outlook, rt::Instant<E>)>>,
+    /// When this process had opened its directory.
+    pub(super) started: rt::Instant<E>,
     /// The size of the state, and the growth that this leader has accepted.
     pub(super) ledger: crate::sync::Mutex<Ledger>,
     pub(super) gathering: Gathering,
@@ -138,6 +143,8 @@ impl<E: Env> Default for TaskState<E> {
             copy_lines: crate::sync::Mutex::default(),
             first_move: crate::sync::Mutex::default(),
             reports: crate::sync::Mutex::default(),
+            outlook: crate::sync::Mutex::default(),
+            started: rt::now::<E>(),
             gathering: Gathering::default(),
             findings: crate::sync::Mutex::default(),
             ledger: crate::sync::Mutex::default(),
@@ -186,5 +193,10 @@ impl<E: Env> Member<E> {
     /// The state that this node has applied.
     pub(super) fn image(&self) -> AnyImageRef<E> {
         self.images.latest()
+    }
+
+    /// The active version in the state that this node has applied.
+    pub(super) fn active_version(&self) -> Version {
+        self.images.borrow().state().active().version
     }
 }

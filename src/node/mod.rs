@@ -113,7 +113,7 @@ use service::ServiceSlot;
 pub use service::{LeaderService, ServiceFuture};
 use setup::Setup;
 pub use setup::{BACKUPS_MAX, PROPOSALS_MAX};
-pub use status::{ClusterStatus, LogStatus, MemberStatus, NodeStatus, Role};
+pub use status::{ClusterStatus, LogStatus, MemberStatus, NodeStatus, PendingUpgrade, Role};
 use timing::RETRY_PAUSE;
 pub use timing::{CLOCK_LEAD_MAX, REQUEST_DEADLINE, TIME_RESOLUTION};
 #[cfg(feature = "http")]
@@ -538,6 +538,12 @@ impl<E: Env, M: Machine> Node<E, M> {
     pub async fn upgrade(&self) -> Result<Version, UpgradeError> {
         let _request = self.parts.setup.take_request().ok_or(UpgradeError::NoLeader)?;
         Box::pin(self.member().ok_or(UpgradeError::Starting)?.upgrade()).await
+    }
+
+    /// The reason why a member's hold would refuse an [upgrade](Self::upgrade).
+    #[cfg(feature = "http")]
+    pub(crate) fn upgrade_hold(&self) -> Option<String> {
+        self.member()?.known_hold().map(|hold| hold.to_string())
     }
 
     /// A backup with every change that was acknowledged before the call. Works on every node, and

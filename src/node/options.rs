@@ -1,6 +1,7 @@
 //! The settings of a node.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use uuid::Uuid;
 
@@ -21,6 +22,10 @@ pub const RAFT_CONNECTIONS_MAX: usize = 128;
 /// Default [quota](NodeOptions::quota): 2 GiB, which is also the limit of a snapshot. That is room
 /// for more than ten million partitions of the metadata.
 pub const QUOTA_BYTES: u64 = 2 << 30;
+
+/// Default time for which every member runs a new program, before the cluster activates its
+/// version. An operator can return to the old program meanwhile.
+const UPGRADE_AFTER: Duration = Duration::from_mins(10);
 
 /// The settings of a node.
 ///
@@ -74,6 +79,12 @@ pub struct NodeOptions {
     /// Makes the node act like a program that supports no later version. A new cluster then starts
     /// at this version, so that older programs can join it.
     pub newest_version: Option<Version>,
+    /// The time for which this node must have run, before a cluster of the metadata activates a new
+    /// version by itself. Other machines need [`Node::upgrade`](super::Node::upgrade).
+    pub upgrade_after: Duration,
+    /// Keeps a cluster of the metadata at this version of its machine, so that its nodes can return
+    /// to their old program. A cluster that has a later version already ignores it.
+    pub hold_version: Option<u32>,
     /// The [permanent id](super::ClusterStatus::permanent_id), if this node founds a cluster. By
     /// default, it is the id of that cluster.
     pub permanent_id: Option<Uuid>,
@@ -114,6 +125,8 @@ impl NodeOptions {
             quota: QUOTA_BYTES,
             instance: None,
             newest_version: None,
+            upgrade_after: UPGRADE_AFTER,
+            hold_version: None,
             permanent_id: None,
             tls: None,
             authenticates: false,

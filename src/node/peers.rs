@@ -9,7 +9,6 @@ use uuid::Uuid;
 use super::member::Member;
 use super::timing::PROBE_LIMIT;
 use crate::env::{Env, rt};
-use crate::machine::Version;
 use crate::raft::{NodeId, Peer};
 
 /// Pause between two rounds. Each round sends one small request to every peer.
@@ -38,14 +37,18 @@ impl<E: Env> Member<E> {
                 let channel = network.control(*id, peer);
                 // The channel notes whether the peer answered.
                 async move {
-                    let versions =
-                        self.probe(peer, &channel, self.stretch(PROBE_LIMIT)).await.ok()?;
-                    (versions.newest.format >= Version::FORMAT_GUARDED).then(|| (*id, peer.clone()))
+                    self.probe(peer, &channel, self.stretch(PROBE_LIMIT)).await.ok()?;
+                    Some((*id, peer.clone()))
                 }
             });
             let answering: Vec<_> = join_all(probes).await.into_iter().flatten().collect();
-            Box::pin(self.compare_results(&answering)).await;
-            rt::timeout::<E, _>(ROUND_PAUSE, self.members_change(&members)).await;
+            let mut pause = ROUND_PAUSE;
+            if self.is_guarded() {
+                let reports = Box::pin(self.reports(&answering, PROBE_LIMIT)).await;
+                Box::pin(self.compare_results(&reports)).await;
+                pause = Box::pin(self.follow_upgrade(&reports)).await.unwrap_or(pause);
+            }
+            rt::timeout::<E, _>(pause, self.members_change(&members)).await;
         }
     }
 

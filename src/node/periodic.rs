@@ -23,9 +23,11 @@ impl<E: Env> Member<E> {
         loop {
             rt::sleep::<E>(PERIODIC_PAUSE).await;
             if !self.leads() {
+                Box::pin(self.ask_for_floor()).await;
                 continue;
             }
             self.leave_joint_membership().await;
+            Box::pin(self.reach_floor()).await;
             let (term, now) = (self.term(), rt::now::<E>());
             if surveyed.is_none_or(|(of, at)| of != term || now - at >= SURVEY_PAUSE) {
                 // The voters' responses include their clock readings.

@@ -40,6 +40,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     pub fn problems(&self) -> Vec<String> {
         let mut problems = Vec::new();
         if let Some(member) = self.member() {
+            problems.extend(member.floor_problem());
             problems.extend(member.full_quota());
             problems.extend(member.machine_problems());
             problems.extend(member.slow_disk());
@@ -58,12 +59,15 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// full disk. Each is a sentence whose wording may change.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
-        self.parts.setup.warnings()
+        let mut warnings = self.parts.setup.warnings();
+        warnings.extend(self.member().and_then(Member::upgrade_warning));
+        warnings
     }
 
-    /// `status` with the problems and the warnings of this node.
+    /// `status` with the problems and the warnings of this node, and the next upgrade.
     pub(crate) fn with_problems(&self, status: ClusterStatus) -> ClusterStatus {
-        ClusterStatus { problems: self.problems(), warnings: self.warnings(), ..status }
+        let upgrade = self.member().and_then(Member::pending_upgrade);
+        ClusterStatus { problems: self.problems(), warnings: self.warnings(), upgrade, ..status }
     }
 
     fn few_descriptors(&self) -> Option<String> {

@@ -101,8 +101,10 @@ impl<E: Env> Member<E> {
         command: Encoder<'_>,
         deadline: rt::Instant<E>,
     ) -> Result<Bytes, ProposeError> {
-        let active = self.images.borrow().state().active().version.machine;
-        match encode(&*self.setup.machine, command, active) {
+        if let Some(floor) = self.missing_floor() {
+            Box::pin(self.until_floor(floor, deadline)).await?;
+        }
+        match encode(&*self.setup.machine, command, self.active_version().machine) {
             Err(ProposeError::TooNew { .. }) => {}
             encoded => return encoded,
         }
@@ -269,7 +271,7 @@ impl<E: Env> Member<E> {
             }
         }
         let is_command = command.is_some();
-        if is_command && self.withholds() {
+        if is_command && (self.withholds() || self.missing_floor().is_some()) {
             return AttemptResult::NotTaken;
         }
         if is_command && let Err(error) = self.check_log_room() {

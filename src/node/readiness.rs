@@ -22,6 +22,9 @@ impl<E: Env, M: Machine> Node<E, M> {
         if self.withholds() {
             return Err(super::ReadError::MachineFault.to_string());
         }
+        if let Some(problem) = member.and_then(super::member::Member::floor_problem) {
+            return Err(problem);
+        }
         let is_member = member.is_some_and(super::member::Member::is_member);
         let is_recorded = member.is_some_and(super::member::Member::is_recorded);
         if commits == Some(true) && is_member && is_recorded {

@@ -13,7 +13,7 @@ use super::options::NodeOptions;
 use super::requests::{InProgress, Requests};
 use crate::env::rt::{self, Select2};
 use crate::env::{Env, Listener};
-use crate::machine::Versions;
+use crate::machine::{Floor, Version, Versions};
 use crate::quiet::Quiet;
 use crate::raft::network::{Entrance, Names};
 use crate::raft::storage::OpenFiles;
@@ -90,6 +90,24 @@ impl<E: Env> Setup<E> {
     pub(super) fn supported(&self) -> Versions {
         let all = self.machine.versions();
         self.options.newest_version.map_or(all, |newest| all.up_to(newest))
+    }
+
+    /// The machine's floor, unless this node acts like a program from before that version.
+    pub(super) fn floor(&self) -> Option<Floor> {
+        self.machine.floor().filter(|floor| self.supported().contains(floor.version))
+    }
+
+    /// The version of the machine that this node holds.
+    pub(super) fn held_version(&self) -> Option<u32> {
+        Some(self.options.hold_version?.max(self.floor()?.hold_min))
+    }
+
+    /// The version of a cluster that this node founds.
+    pub(super) fn first_version(&self) -> Version {
+        let floor = self.floor().map(|floor| floor.version);
+        floor
+            .filter(|it| self.held_version() == Some(it.machine))
+            .unwrap_or(self.supported().newest)
     }
 
     /// Binds the Raft address.

@@ -29,10 +29,18 @@ impl<E: Env> Setup<E> {
     ) -> Result<(Member<E>, E::Listener), RunError> {
         let (env, options) = (self.env.clone(), &self.options);
         let supported = self.supported();
-        if !supported.contains(supported.newest) {
-            let (oldest, newest) = (supported.oldest, supported.newest);
+        let floor = self.machine.floor().map(|floor| floor.version);
+        if !supported.contains(supported.newest)
+            || floor.is_some_and(|floor| supported.newest.machine < floor.machine)
+        {
+            let (oldest, newest) = (floor.unwrap_or(supported.oldest), supported.newest);
             let reason = format!("newest_version is {newest}, but this program needs {oldest}");
             return Err(RunError::Options(reason));
+        }
+        if let Some(held) = options.hold_version.filter(|held| *held > supported.newest.machine) {
+            return Err(RunError::Options(format!(
+                "version {held} cannot be held, because this program supports {supported}"
+            )));
         }
         if let Some(fault) = self.transport.fault() {
             return Err(RunError::Options(format!("TLS cannot be used: {fault}")));

@@ -70,6 +70,31 @@ pub struct ClusterStatus {
     /// like `problems`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The version that the cluster is going to activate by itself. Reported like `problems`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "http", schema(nullable = false))]
+    pub upgrade: Option<PendingUpgrade>,
+}
+
+/// An upgrade that needs no command.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "http", schema(examples(json!({
+    "version": { "format": 6, "machine": 5 },
+    "dueInSeconds": 540,
+    "obstacle": null
+}))))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct PendingUpgrade {
+    /// The newest version of the answering node's program.
+    pub version: Version,
+    /// The time until the leader activates it. Null while there is an obstacle.
+    #[cfg_attr(feature = "http", schema(required = true))]
+    pub due_in_seconds: Option<u64>,
+    /// The reason why the leader waits, as a sentence for operators.
+    #[cfg_attr(feature = "http", schema(required = true))]
+    pub obstacle: Option<String>,
 }
 
 impl ClusterStatus {
@@ -87,6 +112,7 @@ impl ClusterStatus {
             permanent_id: None,
             problems: Vec::new(),
             warnings: Vec::new(),
+            upgrade: None,
         }
     }
 }
@@ -277,6 +303,7 @@ impl<E: Env> Member<E> {
                 .map(|active| active.permanent_id().unwrap_or(self.identity.cluster)),
             problems: Vec::new(),
             warnings: Vec::new(),
+            upgrade: None,
         }
     }
 

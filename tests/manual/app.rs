@@ -209,7 +209,9 @@ async fn real_nodes_change_to_version_2() {
     change(&mut cluster, 2, "example");
     change(&mut cluster, 2, "app");
     change(&mut cluster, 3, "app");
+    wait_for("a reminder", || command(&cluster, "health").1.contains("upgrade` act").then_some(()));
     assert_eq!(command(&cluster, "upgrade").0, 0);
+    assert!(!command(&cluster, "health").1.contains("upgrade"));
     remote(&cluster, 3).propose(&renew).await.unwrap();
     assert_eq!(remote(&cluster, 2).query(&"a".to_owned()).await.unwrap().unwrap().renewals, 1);
     assert_eq!(command(&cluster, "list"), (0, "[\"a\"]\n".to_owned()));

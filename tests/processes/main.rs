@@ -21,6 +21,7 @@
 //! | `operation` | signals, removed nodes under `yakt up`, advertised addresses |
 //! | `directories` | directories that a node refuses |
 //! | `releases` | directories and programs of earlier releases |
+//! | `upgrades` | the activation without a command, and holds |
 //! | `recorded` | the directories, backups and fetched bytes of pinned releases |
 //! | `replacements` | new passwords, configs and rules with a full quota |
 //! | `recovery` | backups, restores and recoveries |
@@ -103,6 +104,7 @@ mod shared;
 mod shell;
 mod templates;
 mod tools;
+mod upgrades;
 mod watches;
 mod writers;
 

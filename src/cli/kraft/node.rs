@@ -1,10 +1,12 @@
-//! The listener for Kafka's brokers, in `yakt node` and `yakt config`.
+//! Automatic upgrades and the listener for Kafka's brokers, in `yakt node` and `yakt config`.
+
+use std::time::Duration;
 
 use super::Yakt;
 use super::kafka::effective;
 use crate::cli::node::Extension;
 use crate::cli::{Failure, owner, print};
-use crate::config::{Addr, Bind, ConfigError, Setting, Source};
+use crate::config::{Addr, Bind, ConfigError, Setting, Source, parse_duration};
 use crate::env::{Env, TokioEnv};
 use crate::kraft::kafka::KafkaOptions;
 use crate::kraft::metadata::State;
@@ -13,6 +15,13 @@ use crate::transport::Transport;
 
 #[derive(clap::Args)]
 pub(crate) struct Flags {
+    /// Keep the cluster at this machine version, so that its nodes can return to their old program
+    #[arg(long, value_name = "VERSION", help_heading = "Upgrades")]
+    hold_version: Option<u32>,
+    /// The time for which this node runs, before the cluster activates a new version by itself
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = parse_duration,
+        help_heading = "Upgrades")]
+    upgrade_after: Duration,
     /// The address and port for Kafka's brokers, on every node of the cluster; with 0.0.0.0 or [::],
     /// the node advertises the host of -a
     #[arg(long, value_name = "HOST:PORT", help_heading = "Kafka")]
@@ -30,6 +39,10 @@ impl Extension for Yakt {
     type NodeFlags = Flags;
     /// The address on which to listen, and the options.
     type Listener = Option<(String, KafkaOptions)>;
+
+    fn configure(flags: &Flags, options: &mut NodeOptions) {
+        (options.hold_version, options.upgrade_after) = (flags.hold_version, flags.upgrade_after);
+    }
 
     fn listener(
         flags: &Flags,

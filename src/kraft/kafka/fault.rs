@@ -62,9 +62,10 @@ impl From<ServiceError> for Fault {
             ServiceError::Propose(error) => error,
         };
         let code = match error {
-            ProposeError::NoLeader | ProposeError::Stopping | ProposeError::MachineFault(_) => {
-                code::NOT_CONTROLLER
-            }
+            ProposeError::NoLeader
+            | ProposeError::Stopping
+            | ProposeError::TooOld(_)
+            | ProposeError::MachineFault(_) => code::NOT_CONTROLLER,
             ProposeError::Overloaded | ProposeError::Unknown | ProposeError::OutputLost(_) => {
                 code::REQUEST_TIMED_OUT
             }

@@ -5,7 +5,7 @@ use std::borrow::Borrow;
 use super::decide::{
     Decision, PART_PARTITIONS, Reply, decide, decide_after_search, decide_plain, mend,
 };
-use super::rules::{Rule, Rules, VERSION};
+use super::rules::{FLOOR, Rule, Rules, VERSION};
 use super::state::{State, kraft_version};
 use super::{
     Change, ClientResource, Command, KafkaResource, Layout, Parcel, Phase, Position, Record,
@@ -14,7 +14,7 @@ use super::{
 use crate::audit::Author;
 use crate::codec::{DecodeError, Parts};
 use crate::machine::predecessor::Predecessor;
-use crate::machine::{Extension, Machine, Progress};
+use crate::machine::{Extension, Floor, Machine, Progress, Version};
 use crate::probe::buggify;
 
 /// The answer to a command: its main record, or the reason for its refusal.
@@ -244,6 +244,7 @@ where
 impl Machine for State {
     const VERSION: u32 = VERSION;
     const HAS_TESTED_SNAPSHOTS: bool = true;
+    const FLOOR: Option<Floor> = Some(FLOOR);
 
     type Command = Change;
     type Output = Outcome;
@@ -309,6 +310,25 @@ impl Machine for State {
         if self.kafka().is_some_and(|kafka| !kafka.epochs.are_kept()) {
             self.note_epoch(0);
         }
+    }
+
+    fn note_upgrade(&mut self, now: Timestamp, before: Version, after: Version) {
+        self.record_upgrade(now, before, after);
+    }
+
+    fn upgrade_obstacle(&self) -> Option<&'static str> {
+        let is_switching = !matches!(self.phase(), Phase::Leading | Phase::Shadow)
+            || self.absent_brokers().next().is_some();
+        is_switching.then_some("a switch between Kafka's controllers and the nodes is under way")
+    }
+
+    fn hashed_refusal(&self, output: &[u8]) -> Option<u32> {
+        if !self.rules.has(Rule::HashedCodes) {
+            return None;
+        }
+        // An `Outcome` begins with its variant, and a `Rejection` with its code.
+        let start: Result<(), RejectionCode> = Parts::of(output).ok()?.take().ok()?;
+        start.err().map(|code| code as u32)
     }
 
     fn note_command_term(&mut self, term: u64) {

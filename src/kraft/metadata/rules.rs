@@ -5,8 +5,14 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::machine::{Floor, Version};
+
 /// The newest version of the machine.
-pub(super) const VERSION: u32 = 4;
+pub(super) const VERSION: u32 = 5;
+
+/// The versions of the previous release. The rules before them can lose messages.
+pub(super) const FLOOR: Floor =
+    Floor { version: Version::new(6, 4), release: "0.5.0", hold_min: 4 };
 
 /// A rule that a version introduced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,6 +83,10 @@ pub(super) enum Rule {
     WholeRedirects,
     /// A partition that is added after a restore or a rescue skips the leader epochs that may be lost.
     FreshEpochs,
+    /// Hashes cover the code of a refusal, so its text may change.
+    HashedCodes,
+    /// The history has an entry for each upgrade.
+    RecordedUpgrades,
 }
 
 impl Rule {
@@ -115,6 +125,7 @@ impl Rule {
             | Self::WholeRedirects
             | Self::FreshEpochs
             | Self::EarlierTargets => 4,
+            Self::HashedCodes | Self::RecordedUpgrades => 5,
         }
     }
 }

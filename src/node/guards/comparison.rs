@@ -8,11 +8,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
+use crate::codec::{self, DecodeError, Parts};
 use crate::env::Env;
 use crate::machine::{EntryResult, Version};
 use crate::node::member::Member;
-use crate::node::timing::PROBE_LIMIT;
+use crate::node::versions::Readiness;
 use crate::raft::checkpoints::{Checkpoints, Comparison};
 use crate::raft::machine_health::{Halt, HaltCause};
 use crate::raft::network::message::{Request, Response};
@@ -20,16 +20,36 @@ use crate::raft::results::Note;
 use crate::raft::{NodeId, Peer};
 
 /// The answer to [`Request::MachineReport`]. It has checkpoints only from format 6 on.
-#[derive(Default, Serialize, Deserialize)]
-pub(super) struct Report {
+#[derive(Serialize, Deserialize)]
+pub(in crate::node) struct Report {
     pub(super) halt: Option<Halt>,
     differs: bool,
     /// The last index that some program is known to have applied.
     pub(super) applied: u64,
     checkpoints: Checkpoints,
+    /// It follows the other fields without a tag, if it exists.
+    #[serde(skip)]
+    pub(in crate::node) readiness: Option<Readiness>,
 }
 
 impl Report {
+    fn encode(&self) -> Vec<u8> {
+        match &self.readiness {
+            Some(readiness) => codec::encode_versioned(&(self, readiness)),
+            None => codec::encode_versioned(self),
+        }
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let mut parts = Parts::of(bytes)?;
+        let report = parts.take()?;
+        Ok(if parts.is_empty() {
+            report
+        } else {
+            Self { readiness: Some(parts.take()?), ..report }
+        })
+    }
+
     pub(super) const fn serves(&self) -> bool {
         self.halt.is_none() && !self.differs
     }
@@ -40,6 +60,7 @@ impl<E: Env> Member<E> {
         let health = self.log.health();
         let (applied, faults) = (self.machine_applied(), health.faults().clone());
         Report {
+            readiness: self.readiness(),
             halt: faults.halt,
             differs: faults.differs.is_some(),
             applied: applied.max(health.applied_before.load(Relaxed)),
@@ -48,29 +69,22 @@ impl<E: Env> Member<E> {
     }
 
     pub(in crate::node) fn answer_report(&self) -> Response<E> {
-        Response::Service(codec::encode_versioned(&self.report()).into())
+        Response::Service(self.report().encode().into())
     }
 
-    pub(super) fn is_guarded(&self) -> bool {
-        self.images.borrow().state().active().version.format >= Version::FORMAT_GUARDED
+    pub(in crate::node) fn is_guarded(&self) -> bool {
+        self.active_version().format >= Version::FORMAT_GUARDED
     }
 
-    /// The report of `node`. That of an earlier release is empty.
     async fn ask_for_report(&self, node: NodeId, peer: &Peer, limit: Duration) -> Option<Report> {
-        let channel = self.network.control(node, peer);
-        if !self.is_guarded()
-            && self.probe(peer, &channel, limit).await.ok()?.newest.format < Version::FORMAT_GUARDED
-        {
-            return Some(Report::default());
-        }
-        match channel.call(Request::MachineReport, limit).await {
-            Ok(Response::Service(bytes)) => codec::decode_start(&bytes).ok(),
+        match self.network.control(node, peer).call(Request::MachineReport, limit).await {
+            Ok(Response::Service(bytes)) => Report::decode(&bytes).ok(),
             _ => None,
         }
     }
 
     /// The reports of this node, and of those `others` that answer within `limit`.
-    pub(super) async fn reports(
+    pub(in crate::node) async fn reports(
         &self,
         others: &[(NodeId, Peer)],
         limit: Duration,
@@ -99,12 +113,8 @@ impl<E: Env> Member<E> {
         }
     }
 
-    /// Compares this node with `others`, which have just answered a probe.
-    pub(in crate::node) async fn compare_results(&self, others: &[(NodeId, Peer)]) {
-        if !self.is_guarded() {
-            return;
-        }
-        let reports = self.reports(others, PROBE_LIMIT).await;
+    /// Compares this node with the others in `reports`.
+    pub(in crate::node) async fn compare_results(&self, reports: &BTreeMap<NodeId, Report>) {
         let (health, members, own) =
             (self.log.health(), self.last_membership(), &reports[&self.id()].checkpoints);
         let comparison = Comparison {

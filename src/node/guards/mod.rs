@@ -13,3 +13,5 @@ mod examinations;
 mod problems;
 mod skip;
 mod withholding;
+
+pub(super) use comparison::Report;

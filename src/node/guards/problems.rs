@@ -101,17 +101,25 @@ impl<E: Env> Member<E> {
             .filter(|_| self.setup.timings.snapshot_bytes.load(Relaxed) > SNAPSHOT_BYTES_MAX)
     }
 
-    pub(in crate::node) fn add_machine_metrics(member: Option<&Self>, to: &mut Scrape) {
+    /// Each kind of fault, and whether `member` has it.
+    fn fault_kinds(member: Option<&Self>) -> [(&'static str, bool); 6] {
         let faults = member.map(|it| it.log.health().faults().clone()).unwrap_or_default();
-        let kinds = [
+        [
             ("panicked", faults.halt.is_some()),
             ("differs", faults.differs.is_some()),
             ("disputed", member.is_some_and(|it| it.shared.findings.lock().dispute.is_some())),
             ("unreadable", faults.flaw.is_some()),
             ("too_large", member.is_some_and(|it| it.large_state().is_some())),
             ("incident", member.is_some_and(|it| !it.incidents().is_empty())),
-        ];
-        let series = kinds
+        ]
+    }
+
+    pub(in crate::node) fn has_machine_fault(&self) -> bool {
+        Self::fault_kinds(Some(self)).iter().any(|(_, is_set)| *is_set)
+    }
+
+    pub(in crate::node) fn add_machine_metrics(member: Option<&Self>, to: &mut Scrape) {
+        let series = Self::fault_kinds(member)
             .into_iter()
             .map(|(kind, is_set)| (vec![("kind", kind.to_owned())], is_set.into()));
         to.gauges(

@@ -192,7 +192,7 @@ impl<E: Env> Member<E> {
         let term = self.term();
         let applied = self.images.borrow().applied();
         let is_current = applied.is_some_and(|id| id.committed_leader_id().term == term);
-        (self.leads() && is_current && !self.withholds()).then_some(term)
+        (self.leads() && is_current && !self.withholds() && !self.awaits_floor()).then_some(term)
     }
 
     /// Asks the leader's service once. `None` if there was no answer.

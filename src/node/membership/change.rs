@@ -29,6 +29,7 @@ use crate::node::member::{AnyImageRef, Member};
 use crate::node::timing::{
     CHANGE_ANSWER_LIMIT, CHANGE_LIMIT, FITNESS_LIMIT, REQUEST_DEADLINE, RETRY_PAUSE, TURN_LIMIT,
 };
+use crate::node::versions::Initiator;
 use crate::node::warrant;
 use crate::raft::network::CallError;
 use crate::raft::network::message::{NonVoterRequest, Request, Response};
@@ -171,7 +172,7 @@ impl<E: Env> Member<E> {
                     Response::Unavailable(format!("the state machine of node {to} has a fault"))
                 }
                 Request::HandOver { to } => self.hand_over_here(to).await,
-                Request::Upgrade(version) => self.activate_here(version).await,
+                Request::Upgrade(version) => self.activate_here(version, Initiator::Operator).await,
                 _ => match NonVoterRequest::unpack(&request) {
                     Some(NonVoterRequest::Promote { node, directory }) => {
                         self.promote_here(node, directory).await

@@ -1,9 +1,11 @@
 //! Raises the active version.
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use openraft::LogIdOptionExt;
 use openraft::async_runtime::watch::WatchReceiver;
 
+use super::automatic::Initiator;
+use super::outlook::{Obstacle, Outlook};
 use crate::env::{Env, rt};
 use crate::machine::command::Label;
 use crate::machine::{Version, Versions};
@@ -15,13 +17,21 @@ use crate::raft::network::message::{Request, Response};
 use crate::raft::{NodeId, Term};
 
 /// The answer of each member to a probe.
-struct Survey(Vec<(NodeId, Result<Versions, String>)>);
+pub(super) struct Survey(Vec<(NodeId, Result<Versions, String>)>);
 
 impl Survey {
     /// The newest version that any member supports, or `active`.
     fn newest(&self, active: Version) -> Version {
         let answers = self.0.iter().filter_map(|(_, answer)| answer.as_ref().ok());
         answers.fold(active, |newest, versions| newest.raised_to(versions.newest))
+    }
+
+    /// The members that have answered, and whether each supports `version`.
+    pub(super) fn support(&self, version: Version) -> Vec<(NodeId, bool)> {
+        let answers = self.0.iter();
+        answers
+            .filter_map(|(node, it)| Some((*node, it.as_ref().ok()?.contains(version))))
+            .collect()
     }
 
     /// Checks that every member supports `version`.
@@ -44,6 +54,18 @@ impl Survey {
             return Err(UpgradeError::NotNow(reason(&silent, "start it, or remove it")));
         }
         Ok(())
+    }
+}
+
+/// Checks that `outlook` allows an activation. Only a hold stops an operator.
+fn check_outlook(outlook: Option<Outlook>, initiator: Initiator) -> Result<(), UpgradeError> {
+    match outlook {
+        Some(Err(hold @ Obstacle::Held(..))) => Err(UpgradeError::Outdated(hold.to_string())),
+        // A silent member may have a hold.
+        Some(Err(silent @ Obstacle::Silent(_))) => Err(UpgradeError::NotNow(silent.to_string())),
+        Some(Ok(wait)) if wait.is_zero() => Ok(()),
+        _ if initiator == Initiator::Operator => Ok(()),
+        _ => Err(UpgradeError::NotNow("the upgrade is not due".to_owned())),
     }
 }
 
@@ -103,7 +125,7 @@ impl<E: Env> Member<E> {
     }
 
     /// Asks every member in `image` for its versions.
-    async fn survey(&self, image: &AnyImageRef<E>) -> Survey {
+    pub(super) async fn survey(&self, image: &AnyImageRef<E>) -> Survey {
         let members = image.membership().membership().nodes();
         let answers = members.map(async |(&node, peer)| {
             if peer.directory == self.identity.directory {
@@ -119,12 +141,16 @@ impl<E: Env> Member<E> {
     }
 
     /// Activates `version` as the leader. The caller holds `changing_members`.
-    pub(crate) async fn activate_here(&self, version: Version) -> Response<E> {
+    pub(in crate::node) async fn activate_here(
+        &self,
+        version: Version,
+        initiator: Initiator,
+    ) -> Response<E> {
         let term = self.term();
         if self.barrier().await.is_none() || !self.leads() {
             return Response::NotLeader(self.leader());
         }
-        if self.images.borrow().state().active().version.includes(version) {
+        if self.active_version().includes(version) {
             return Response::Done;
         }
         // The survey must include every member that the log contains.
@@ -133,16 +159,18 @@ impl<E: Env> Member<E> {
         if !may_begin || image.membership().log_id() != self.last_membership().log_id() {
             return Response::Unavailable("a change of members is under way".to_owned());
         }
-        match self.survey(&image).await.check(version) {
+        // Members report their holds only from the floor on. The caller asks again.
+        if self.missing_floor().is_some() {
+            return Response::NotLeader(self.leader());
+        }
+        let (survey, outlook) = join(self.survey(&image), Box::pin(self.present_outlook())).await;
+        match survey.check(version).and_then(|()| check_outlook(outlook, initiator)) {
             Ok(()) => {}
             Err(UpgradeError::Outdated(reason)) => return Response::Refused(reason),
             Err(other) => return Response::Unavailable(other.to_string()),
         }
         match self.activate(version, term).await {
-            AttemptResult::Applied(_) => {
-                tracing::info!(%version, "activated");
-                Response::Done
-            }
+            AttemptResult::Applied(_) => Response::Done,
             AttemptResult::NotTaken | AttemptResult::Refused(_) => {
                 Response::NotLeader(self.leader())
             }
@@ -152,21 +180,32 @@ impl<E: Env> Member<E> {
 
     /// Appends the entry that activates `version`, if this node leads in `term`. The leader of a
     /// later term may have admitted other members.
-    async fn activate(&self, version: Version, term: Term) -> AttemptResult {
-        let founding = self.setup.options.permanent_id.filter(|_| self.has_no_command());
+    pub(super) async fn activate(&self, version: Version, term: Term) -> AttemptResult {
+        let is_new = self.has_no_command();
+        let founding = self.setup.options.permanent_id.filter(|_| is_new);
         let label =
             Label::Activate { version, permanent_id: founding.unwrap_or(self.identity.cluster) };
-        self.append(Some(label.encode()), None, Some(term), self.stretch(CHANGE_LIMIT)).await
+        let result =
+            self.append(Some(label.encode()), None, Some(term), self.stretch(CHANGE_LIMIT)).await;
+        if !is_new && matches!(result, AttemptResult::Applied(_)) {
+            tracing::info!(%version, "activated");
+        }
+        result
+    }
+
+    /// Whether the next entry of this node would be the first command of its new cluster.
+    pub(super) fn is_founding(&self) -> bool {
+        self.has_no_command() && self.identity.founder && self.other_members().is_empty()
     }
 
     pub(crate) fn has_no_command(&self) -> bool {
         self.images.borrow().state().position().is_none()
     }
 
-    /// Makes the newest version the first command of a new cluster. Returns false if other entries
-    /// must still wait for that.
+    /// Makes the newest version, or a held one, the first command of a new cluster. Returns false if
+    /// other entries must still wait for that.
     pub(crate) async fn begin_at_newest(&self) -> bool {
-        let newest = self.supported().newest;
+        let newest = self.setup.first_version();
         if !self.has_no_command() || !self.identity.founder || newest == Version::FIRST {
             return true;
         }

@@ -31,6 +31,7 @@ mod settings;
 mod snapshots;
 mod stops;
 mod topics;
+mod upgrades;
 mod versions;
 
 fn id(id: u32) -> BrokerId {

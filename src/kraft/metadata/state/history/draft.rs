@@ -6,13 +6,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::Serialize;
 
-use super::subject::{Object, Subject};
+use super::subject::{CLUSTER, Object, Subject};
 use super::topics::Topics;
 use super::{Action, Counts, Event, Field, Head, Kind, Lane, fields_in};
 use crate::audit::Author;
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::jobs::Jobs;
 use crate::kraft::metadata::{Change, Command, RecordOffset, State, Timestamp};
+use crate::machine::Version;
 use crate::quote::shortened;
 
 /// Largest number of fields in an event.
@@ -163,6 +164,25 @@ impl State {
             _ => {}
         }
         self.draft = Some(draft);
+    }
+
+    /// Adds the event of an upgrade. Its log entry names no caller.
+    pub(in crate::kraft::metadata) fn record_upgrade(
+        &mut self,
+        stamp: Timestamp,
+        before: Version,
+        after: Version,
+    ) {
+        if !self.rules.has(Rule::RecordedUpgrades) {
+            return;
+        }
+        let subject = Subject { action: Action::Upgrade, lane: Lane::Removals, object: CLUSTER };
+        self.draft = self.draft_of(subject, None).map(|mut draft| {
+            draft.compare("format", Some(before.format), Some(after.format));
+            draft.compare("machine", Some(before.machine), Some(after.machine));
+            draft
+        });
+        self.close_event(stamp, true);
     }
 
     fn draft_of(&self, subject: Subject<'_>, author: Option<Author<&str>>) -> Option<Draft> {

@@ -44,7 +44,7 @@ const LANE_BYTES_MAX: usize = 1 << 20;
 /// A class of events. They push out only each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lane {
-    /// Deleted topics, removed brokers, and the steps between two quorums.
+    /// Deleted topics, removed brokers, upgrades, and the steps between two quorums.
     Removals,
     Unclean,
     Settings,

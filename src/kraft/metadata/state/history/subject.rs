@@ -15,7 +15,7 @@ use crate::quote::shortened;
 /// The kind and the name of an object.
 pub(super) type Object<'a> = (Kind, Cow<'a, str>);
 
-const CLUSTER: Object<'static> = (Kind::Cluster, Cow::Borrowed(""));
+pub(super) const CLUSTER: Object<'static> = (Kind::Cluster, Cow::Borrowed(""));
 
 pub(crate) struct Subject<'a> {
     pub(crate) action: Action,

@@ -83,6 +83,7 @@ words! {
     AlterHealing = "alter_healing",
     Heal = "heal",
     HoldHealing = "hold_healing",
+    Upgrade = "upgrade",
 }
 
 words! {
