@@ -113,7 +113,7 @@ impl<E: Env> Member<E> {
             && membership.get_node(&self.id()) == Some(peer)
     }
 
-    /// A promoted node asks like any voter, so that it can also move among nodes of release 0.3.0.
+    /// A promoted node asks like any voter.
     fn declines_vote(&self, own: &Peer) -> bool {
         if !own.began_as_non_voter() {
             return self.setup.options.non_voter;

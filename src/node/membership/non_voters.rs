@@ -2,14 +2,12 @@
 //!
 //! A node with [`non_voter`](crate::node::NodeOptions::non_voter) marks the id of its new data
 //! directory. That id is on the node's disk and in every membership. So the mark survives restarts,
-//! moves and elections, also under a leader of an earlier release, and needs no new format.
+//! moves and elections.
 //!
 //! | the directory | is a voter | is a learner, or no member |
 //! |---|---|---|
 //! | has the mark | it was promoted, and stays a voter | it is a non-voter |
 //! | lacks the mark | it stays a voter | it becomes a voter; with the option, it is refused |
-//!
-//! Limit: if both the non-voter and the leader return to release 0.3.0, the node becomes a voter.
 
 use openraft::ChangeMembers;
 use uuid::Uuid;

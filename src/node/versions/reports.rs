@@ -1,16 +1,15 @@
 //! Members tell each other which versions they support.
 //!
-//! Release 0.2.0 closes a connection at an unknown request, like a node that has died. But it
-//! refuses a forwarded command of a later format, whether it leads or not. So the question travels
-//! as such a command, the *probe*, and a refusal means [`Versions::FIRST`].
+//! The question travels as a forwarded command, the *probe*. A program that supports only
+//! [`Versions::FIRST`] refuses it.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 
 use crate::env::Env;
+use crate::machine::Versions;
 use crate::machine::command::Label;
-use crate::machine::{Version, Versions};
 use crate::node::member::Member;
 use crate::node::timing::PING_LIMIT;
 use crate::raft::network::Channel;
@@ -60,9 +59,6 @@ impl<E: Env> Member<E> {
     /// The answer to `command`, if it is a probe.
     pub(crate) fn answer_probe(&self, command: Option<&Bytes>) -> Option<Response<E>> {
         let Label::Probe { directory, versions } = Label::of(command?)? else { return None };
-        if self.supported() == Versions::FIRST {
-            return Some(Response::Refused("this node supports only format 4".to_owned()));
-        }
         if self.other_members().iter().any(|(_, peer)| peer.directory == directory) {
             self.shared.reports.lock().insert(directory, versions);
         }
@@ -88,13 +84,7 @@ impl<E: Env> Member<E> {
         if !supported.contains(self.supported().newest) && self.tick().await.is_none() {
             return Some(Response::NotLeader(self.leader()));
         }
-        let active = self.images.borrow().state().active().version;
-        let refusal = supported.check(active).err()?;
-        // The answer may pass through a member, and release 0.2.0 cannot read the new one.
-        Some(if supported == Versions::FIRST || active == Version::FIRST {
-            Response::Refused(refusal.to_string())
-        } else {
-            Response::Unsupported(active)
-        })
+        let active = self.active_version();
+        (!supported.contains(active)).then_some(Response::Unsupported(active))
     }
 }

@@ -22,7 +22,7 @@ use crate::raft::types::{Ballot, EntryId, NodeId, Peer, SnapshotMeta, TypeConfig
 use crate::raft::wire;
 
 /// The start of a [`Request::Propose`] that carries a card instead of a command: see `rivals` in
-/// [`crate::node`]. Any caller may send it, and release 0.3.0 refuses it. No format has this byte.
+/// [`crate::node`]. Any caller may send it. No format has this byte.
 pub(crate) const CARD_PREFIX: &[u8] = b"\xffcard";
 
 /// The start of a [`Request::Propose`] that carries a [`NonVoterRequest`].
@@ -235,8 +235,8 @@ pub enum Response<E: Env> {
     Unsupported(Version),
 }
 
-/// A request about a lasting non-voter. It travels as a command, which releases up to 0.3.0 refuse.
-/// A real refusal therefore travels as [`Response::Service`].
+/// A request about a lasting non-voter. It travels as a command, and its refusal as
+/// [`Response::Service`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum NonVoterRequest {
     /// Like [`Request::Join`], but it never makes the caller a voter.
@@ -271,10 +271,6 @@ impl NonVoterRequest {
         }
         |answer| match answer {
             Response::Service(reason) => Response::Refused(String::from_utf8_lossy(&reason).into()),
-            Response::Refused(_) => Response::Unavailable(
-                "a member runs a release without non-voters; start the new program on every node"
-                    .to_owned(),
-            ),
             other => other,
         }
     }

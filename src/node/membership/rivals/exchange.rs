@@ -107,22 +107,11 @@ impl<E: Env> Member<E> {
         let is_named = self.setup.options.ensemble.contains(&addr);
         let own = Card { names_receiver: is_named, ..self.card() };
         let command = Some(codec::encode_versioned_to(CARD_PREFIX.to_vec(), &own).into());
-        match self.ask_once(&addr, Request::Propose { command, key: None }).await {
-            Some(Response::Service(bytes)) => match codec::decode_start(&bytes) {
-                Ok(other) => self.consider(&other, is_named),
-                Err(error) => tracing::debug!(addr, %error, "cannot read a node's card"),
-            },
-            // Release 0.3.0 tells only the id of its cluster, and never gives way.
-            Some(Response::Refused(_)) if is_named && own.stage == Stage::Fresh => {
-                if let Some(Response::Cluster(other)) =
-                    self.ask_once(&addr, Request::Identify).await
-                    && !own.has_ancestor(other)
-                {
-                    self.rivals.knowledge.lock().end.get_or_insert((other, addr));
-                    self.rivals.changed.notify_one();
-                }
-            }
-            _ => {}
+        let answer = self.ask_once(&addr, Request::Propose { command, key: None }).await;
+        let Some(Response::Service(bytes)) = answer else { return };
+        match codec::decode_start(&bytes) {
+            Ok(other) => self.consider(&other, is_named),
+            Err(error) => tracing::debug!(addr, %error, "cannot read a node's card"),
         }
     }
 
