@@ -110,7 +110,7 @@ codes! {
     LAST_VOTER = "last_voter", CONFLICT;
     /// The node does not vote yet.
     NOT_A_VOTER = "not_a_voter", CONFLICT;
-    /// A member does not support the newest version; the detail names it. Nothing was changed.
+    /// A member lacks the newest version, or holds the active one. Nothing was changed.
     OUTDATED_MEMBER = "outdated_member", CONFLICT;
     /// The change needs a version that the cluster has not activated yet. Nothing was changed.
     UPGRADE_NEEDED = "upgrade_needed", CONFLICT;
