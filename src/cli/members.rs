@@ -40,7 +40,7 @@ pub(crate) struct TransferArgs {
     change: Change,
 }
 
-/// Activate the newest version, after every node runs the new program.
+/// Activate the newest version now, after every node runs the new program.
 ///
 /// Until then, a new program stores and sends what the old one would, and any node can return to the
 /// old program. Afterwards, none can. Every member must answer. `yakt status` shows their versions.

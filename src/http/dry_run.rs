@@ -64,5 +64,5 @@ pub(super) async fn upgrade<E: Env, M: Machine>(node: &Node<E, M>) -> Result<(),
             None => return Err(UpgradeError::NotNow(format!("{needs} has not reported")).into()),
         }
     }
-    node.upgrade_hold().map_or(Ok(()), |hold| Err(UpgradeError::Outdated(hold).into()))
+    node.upgrade_hold().await.map_or(Ok(()), |hold| Err(UpgradeError::Outdated(hold).into()))
 }

@@ -542,8 +542,8 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     /// The reason why a member's hold would refuse an [upgrade](Self::upgrade).
     #[cfg(feature = "http")]
-    pub(crate) fn upgrade_hold(&self) -> Option<String> {
-        self.member()?.known_hold().map(|hold| hold.to_string())
+    pub(crate) async fn upgrade_hold(&self) -> Option<String> {
+        Box::pin(self.member()?.present_hold()).await.map(|hold| hold.to_string())
     }
 
     /// A backup with every change that was acknowledged before the call. Works on every node, and

@@ -95,9 +95,10 @@ impl<E: Env> Member<E> {
         Some((newest, outlook.map(|wait| wait.saturating_sub(rt::now::<E>() - at))))
     }
 
-    /// The hold that prevents an upgrade, as of the last round.
-    pub(in crate::node) fn known_hold(&self) -> Option<Obstacle> {
-        self.known_outlook()?.1.err().filter(|obstacle| matches!(obstacle, Obstacle::Held(..)))
+    /// The hold that prevents an upgrade now.
+    #[cfg(feature = "http")]
+    pub(in crate::node) async fn present_hold(&self) -> Option<Obstacle> {
+        self.present_outlook().await?.err().filter(|it| matches!(it, Obstacle::Held(..)))
     }
 
     /// See [`ClusterStatus::upgrade`](crate::node::ClusterStatus::upgrade).
