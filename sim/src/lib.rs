@@ -68,8 +68,6 @@ pub mod check;
 pub mod cli;
 #[doc(hidden)]
 pub mod cluster;
-#[cfg(feature = "metadata")]
-mod compat;
 #[doc(hidden)]
 pub mod faults;
 #[doc(hidden)]
@@ -109,10 +107,6 @@ pub use self::{
     world::trace::Trace,
     world::{World, WorldConfig},
 };
-
-#[cfg(feature = "metadata")]
-#[doc(hidden)]
-pub use self::compat::released::*;
 
 /// The complete `main` function of a program that simulates `subject`. See [`cli`] for its
 /// commands.

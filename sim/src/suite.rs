@@ -17,9 +17,9 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use crate::faults::later::FullSchedule;
+use crate::faults::Schedule;
 use crate::play::scenario::Sut;
-use crate::runner::{AnyWork, Piece, Plan, Runner, Seeds, Sweep, Wants, child};
+use crate::runner::{Piece, Plan, Runner, Seeds, Sweep, Wants, Work, child};
 use crate::subject::{self, Subject};
 
 /// The number of seeds to run for each scenario.
@@ -174,8 +174,8 @@ impl Suite {
     pub fn replay(&self, path: &Path) -> Result<(), String> {
         let of_file = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
         let text = std::fs::read_to_string(path).map_err(|error| of_file(&error))?;
-        let schedule = FullSchedule::parse(&text).map_err(|error| of_file(&error))?;
-        let run = self.runner.run_any(AnyWork::Full(&schedule), Wants::default());
+        let schedule = Schedule::parse(&text).map_err(|error| of_file(&error))?;
+        let run = self.runner.run(&Work::Schedule(&schedule), Wants::default());
         let run = run.map_err(|error| of_file(&error))?;
         let Some(failure) = run.end.failure() else { return Ok(()) };
         let (kind, what, path) = (failure.kind, failure.what, path.display());

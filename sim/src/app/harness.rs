@@ -11,18 +11,18 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::{env, fs, process};
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::mistake::guarded;
 use super::system::{CHECK, CHECK_UPGRADE};
 use crate::check::linear::brief;
 use crate::cli::shrink::{Search, Size, with_requests_if_alike};
 use crate::cli::{self, file_stem};
-use crate::faults::later::FullSchedule;
-use crate::faults::shrink::{FullTrial, shrink_full};
+use crate::faults::Schedule;
+use crate::faults::shrink::{self, Trial};
 use crate::play::scenario::Sut;
 use crate::runner::groups::Case;
-use crate::runner::{AnyWork, Build, Failure, Kind, Piece, Plan, Runner, Seeds, Wants, child};
+use crate::runner::{Build, Failure, Kind, Piece, Plan, Runner, Seeds, Wants, Work, child};
 use crate::suite::{self, Suite};
 
 /// The name of the generated test.
@@ -160,7 +160,7 @@ fn describe(
     let (Case { scenario, seed, .. }, again) = (case, case.command(system, failure.kind));
     let piece = Piece::find(system, scenario)?;
     // A mistake in a generated value leaves no schedule.
-    let schedule = guarded("a strategy", || piece.draw_full(system, seed)).ok().flatten();
+    let schedule = guarded("a strategy", || piece.draw(system, seed)).ok().flatten();
     let is_repeatable = !matches!(failure.kind, Kind::Hang | Kind::NonDeterminism);
     let Some(schedule) = schedule.filter(|_| is_repeatable) else {
         return Ok(format!("{}\n\n  again: {again}", headline(failure)));
@@ -173,11 +173,11 @@ fn describe(
     // Values still mean the same after a change of the strategies, but seeds do not.
     let stored = with_requests_if_alike(runner, &smallest, &failure.signature(), &file)?;
     let smallest = stored.unwrap_or(smallest);
-    fs::write(&file, Build::stamp_full(&smallest)?)?;
+    fs::write(&file, Build::stamp(&smallest)?)?;
     let replay = format!("{} replay '{}'", system.command(), file.display());
     let page = file.with_extension("html");
     let wants = Wants { report: Some(&page), command: Some(&replay), ..Wants::default() };
-    let run = runner.run_any(AnyWork::Full(&smallest), wants)?;
+    let run = runner.run(&Work::Schedule(&smallest), wants)?;
 
     let mut text = headline(run.end.failure().as_ref().unwrap_or(failure));
     writeln!(text, "\n\nSeed {seed} of `{scenario}` shrinks to {}", Size::of(&smallest))?;
@@ -203,20 +203,19 @@ fn headline(Failure { kind, what, place, output }: &Failure) -> String {
 /// Runs that pass take longest, so this first tries the cuts that most failures survive.
 fn shrink(
     runner: &Runner,
-    mut best: FullSchedule,
+    mut best: Schedule,
     failure: &Failure,
-) -> Result<FullSchedule, Box<dyn Error>> {
-    let cuts: [fn(&mut FullSchedule); 7] = [
-        |it| (it.released.faults, it.later_faults) = Default::default(),
-        |it| it.released.clients.iter_mut().flatten().for_each(|it| it.not_before = 0),
-        |it| it.released.clients.iter_mut().flatten().for_each(|it| it.pause = 1_000),
+) -> Result<Schedule, Box<dyn Error>> {
+    let cuts: [fn(&mut Schedule); 7] = [
+        |it| it.faults.clear(),
+        |it| it.clients.iter_mut().flatten().for_each(|it| it.not_before = 0),
+        |it| it.clients.iter_mut().flatten().for_each(|it| it.pause = 1_000),
         |it| {
-            it.released.settings.duration_millis =
-                (it.released.settings.duration_millis / 2).max(500);
+            it.settings.duration_millis = (it.settings.duration_millis / 2).max(500);
         },
-        |it| it.released.clients.iter_mut().skip(1).for_each(Vec::clear),
-        |it| it.released.clients.iter_mut().for_each(|it| it.truncate(it.len().div_ceil(2))),
-        |it| it.released.clients.iter_mut().for_each(|it| it.retain(super::clients::proposes)),
+        |it| it.clients.iter_mut().skip(1).for_each(Vec::clear),
+        |it| it.clients.iter_mut().for_each(|it| it.truncate(it.len().div_ceil(2))),
+        |it| it.clients.iter_mut().for_each(|it| it.retain(super::clients::proposes)),
     ];
     let mut search = Search::quiet(runner, failure.signature(), SHRINK_RUNS);
     for cut in cuts {
@@ -229,20 +228,18 @@ fn shrink(
             best = candidate;
         }
     }
-    let smallest = shrink_full(&best, &mut search);
+    let smallest = shrink::shrink(&best, &mut search);
     search.finish()?;
     Ok(smallest)
 }
 
 /// The faults and the operations of a small schedule, one in each line.
-fn listing(schedule: &FullSchedule) -> String {
-    let released = schedule.released.faults.iter().map(|it| (it.at, json!(it.fault)));
-    let later = schedule.later_faults.iter().map(|it| (it.at, json!(it.fault)));
-    let mut faults: Vec<(u64, Value)> = released.chain(later).collect();
-    faults.sort_by_key(|(at, _)| *at);
-    let mut lines: Vec<_> = faults.iter().map(|(at, it)| format!("at {at} ms: {it}")).collect();
+fn listing(schedule: &Schedule) -> String {
+    let faults = schedule.faults.iter();
+    let mut lines: Vec<_> =
+        faults.map(|it| format!("at {} ms: {}", it.at, json!(it.fault))).collect();
     lines.extend(schedule.upgrade.iter().flatten().map(|it| format!("upgrade: {}", json!(it))));
-    for (client, operations) in (1..).zip(&schedule.released.clients) {
+    for (client, operations) in (1..).zip(&schedule.clients) {
         let requests = operations.iter().flat_map(|operation| &operation.request);
         lines.extend(requests.map(|(action, value)| format!("c{client}: {action} {value}")));
     }

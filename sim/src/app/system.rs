@@ -23,9 +23,8 @@ use super::strategies::Generator;
 use crate::check::judge::Judge;
 use crate::cluster::Cluster;
 use crate::cluster::service::{Pinned, Server, Service};
-use crate::faults::Schedule;
 use crate::faults::draw::{Family, Theme};
-use crate::faults::later::{FullSchedule, LaterFault, LaterPlanned, Step};
+use crate::faults::{Fault, Planned, Schedule, Step};
 use crate::load::client::Client;
 use crate::load::operation::Operation;
 use crate::load::{Clients, Demand, Session, plans};
@@ -262,11 +261,14 @@ impl System for AppSystem {
     }
 }
 
-fn shorten(schedule: &mut FullSchedule) {
-    let Schedule { settings, faults, clients, .. } = &mut schedule.released;
+fn shorten(schedule: &mut Schedule) {
+    let Schedule { settings, faults, clients, .. } = schedule;
     settings.heartbeat_millis = settings.heartbeat_millis.max(HEARTBEAT_MILLIS_MIN);
     settings.duration_millis = settings.duration_millis.min(MILLIS_MAX);
-    for planned in faults.iter_mut() {
+    // The cluster still takes commands under these two conditions, so the calm time may have them.
+    let is_condition =
+        |it: &Fault| matches!(it, Fault::SlowStorage { .. } | Fault::NonVoter { .. });
+    for planned in faults.iter_mut().filter(|planned| !is_condition(&planned.fault)) {
         planned.at += CALM_MILLIS;
     }
     for operation in clients.iter_mut().flatten().filter(|it| it.not_before > 0) {
@@ -278,8 +280,8 @@ fn shorten(schedule: &mut FullSchedule) {
     }
 }
 
-fn add_restore(schedule: &mut FullSchedule) {
-    let (seed, duration) = (schedule.released.seed, schedule.released.settings.duration_millis);
+fn add_restore(schedule: &mut Schedule) {
+    let (seed, duration) = (schedule.seed, schedule.settings.duration_millis);
     if seed.is_multiple_of(RESTORE_EVERY) {
         let rng = &mut SeededRng::new(seed);
         // A fault can stop the backup, or all commands after it. So every second backup is taken in
@@ -291,9 +293,9 @@ fn add_restore(schedule: &mut FullSchedule) {
             (rng.random_range(EARLY_BACKUP_MILLIS), CALM_MILLIS)
         };
         let restore = earliest + rng.random_range(100..duration / 4);
-        schedule.later_faults.extend([
-            LaterPlanned { at: backup, fault: LaterFault::Steps(vec![Step::Backup]) },
-            LaterPlanned { at: restore, fault: LaterFault::Restore },
+        schedule.faults.extend([
+            Planned { at: backup, fault: Fault::Steps(vec![Step::Backup]) },
+            Planned { at: restore, fault: Fault::RestoreBackup },
         ]);
     }
 }

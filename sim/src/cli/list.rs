@@ -11,7 +11,6 @@ use super::{DEFAULT_SCENARIO, Done, draw};
 use crate::play;
 use crate::play::scenario::{Scenario, Sut};
 use crate::record::coverage::{Count, Coverage, Site};
-use crate::record::sites::LaterSite;
 use crate::runner::Build;
 
 /// `cargo sim schedule`.
@@ -27,7 +26,7 @@ pub(super) struct Draw {
 
 impl Draw {
     pub(super) fn run(self, system: Sut) -> Done {
-        print(Build::stamp_full(&draw(system, &self.scenario, self.seed)?)?)?;
+        print(Build::stamp(&draw(system, &self.scenario, self.seed)?)?)?;
         Ok(0)
     }
 }
@@ -100,16 +99,10 @@ pub(super) struct SiteRow {
 
 /// The sites that runs of `system` can reach, with their counts in `coverage`.
 pub(super) fn sites(system: Sut, coverage: &Coverage) -> Vec<SiteRow> {
-    let released = Site::ALL.iter().filter(|site| system.reaches(**site));
-    let released = released.map(|it| SiteRow {
-        name: it.name(),
-        seeds: it.seeds(),
-        count: coverage.count(*it),
-    });
-    let later = LaterSite::ALL.iter().filter(|site| site.nodes_min() <= system.nodes());
-    let later =
-        later.map(|it| SiteRow { name: it.name(), seeds: it.seeds(), count: coverage.later(*it) });
-    released.chain(later).collect()
+    let reached = Site::ALL.iter().filter(|site| system.reaches(**site));
+    reached
+        .map(|it| SiteRow { name: it.name(), seeds: it.seeds(), count: coverage.count(*it) })
+        .collect()
 }
 
 /// The lists as JSON.

@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use crate::faults::later::FullSchedule;
+use crate::faults::Schedule;
 use crate::play::scenario::Sut;
 use crate::record::hosts::NODES_MAX;
 use crate::runner::{HANG_LIMIT, Kind, Piece, Runner};
@@ -182,8 +182,8 @@ fn piece(system: Sut, name: &str) -> Result<Piece, UsageError> {
 }
 
 /// The schedule that is generated from `seed` in the scenario `name`.
-fn draw(system: Sut, name: &str, seed: u64) -> Result<FullSchedule, UsageError> {
-    let schedule = piece(system, name)?.draw_full(system, seed);
+fn draw(system: Sut, name: &str, seed: u64) -> Result<Schedule, UsageError> {
+    let schedule = piece(system, name)?.draw(system, seed);
     schedule.ok_or_else(|| {
         UsageError(format!("the scenario {name} is scripted, so it has no schedules"))
     })
@@ -191,12 +191,12 @@ fn draw(system: Sut, name: &str, seed: u64) -> Result<FullSchedule, UsageError> 
 
 /// Reads a schedule.
 #[expect(clippy::disallowed_methods, reason = "the file is an argument of the command")]
-fn read_schedule(path: &PathBuf) -> Result<FullSchedule, UsageError> {
+fn read_schedule(path: &PathBuf) -> Result<Schedule, UsageError> {
     let of_file =
         |error: &dyn std::fmt::Display| UsageError(format!("{}: {error}", path.display()));
     let text = std::fs::read_to_string(path).map_err(|error| of_file(&error))?;
-    let schedule = FullSchedule::parse(&text).map_err(|error| of_file(&error))?;
-    match schedule.released.settings.nodes {
+    let schedule = Schedule::parse(&text).map_err(|error| of_file(&error))?;
+    match schedule.settings.nodes {
         1..=NODES_MAX => Ok(schedule),
         nodes => Err(of_file(&format_args!(
             "the schedule has {nodes} nodes, but a cluster has 1 to {NODES_MAX}"

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::play::scenario::{Sut, run_command};
 use crate::record::{Outcome, UNDECIDED_ADVICE, Verdict};
-use crate::runner::{self, AnyWork, Build, End, Failure, Kind, Runner, Wants, Work};
+use crate::runner::{self, Build, End, Failure, Kind, Runner, Wants, Work};
 
 /// `cargo sim run`.
 #[derive(Args)]
@@ -75,13 +75,7 @@ impl RunArgs {
         let Self { seed, scenario, show, limits } = self;
         let piece = piece(system, &scenario)?;
         let command = run_command(system, &scenario, seed);
-        show.play(
-            &limits.runner(system)?,
-            AnyWork::Released(Work::Seed(piece, seed)),
-            &scenario,
-            seed,
-            command,
-        )
+        show.play(&limits.runner(system)?, Work::Seed(piece, seed), &scenario, seed, command)
     }
 }
 
@@ -91,18 +85,12 @@ impl Replay {
         let mut schedule = read_schedule(&file)?;
         if let Some(out) = store {
             schedule = super::shrink::with_requests(&limits.runner(system)?, &schedule, &out)?;
-            std::fs::write(&out, Build::stamp_full(&schedule)?)?;
+            std::fs::write(&out, Build::stamp(&schedule)?)?;
             file = out;
         }
         let command = format!("{} replay {}", system.command(), file.display());
-        let work = AnyWork::Full(&schedule);
-        show.play(
-            &limits.runner(system)?,
-            work,
-            &schedule.released.scenario,
-            schedule.released.seed,
-            command,
-        )
+        let work = Work::Schedule(&schedule);
+        show.play(&limits.runner(system)?, work, &schedule.scenario, schedule.seed, command)
     }
 }
 
@@ -110,7 +98,7 @@ impl Show {
     fn play(
         &self,
         runner: &Runner,
-        work: AnyWork<'_>,
+        work: Work<'_>,
         scenario: &str,
         seed: u64,
         command: String,
@@ -122,7 +110,7 @@ impl Show {
             // The output of a crash is printed immediately, so it is not repeated at the end.
             echo: true,
         };
-        let runner::FinishedRun { end, took, report } = runner.run_any(work, wants)?;
+        let runner::FinishedRun { end, took, report } = runner.run(&work, wants)?;
         let report = match &self.report {
             Some(file) => report.then(|| file.clone()),
             None if self.no_report => None,
@@ -154,7 +142,7 @@ impl Show {
 /// without `.html`.
 fn show_failure(
     runner: &Runner,
-    work: AnyWork<'_>,
+    work: Work<'_>,
     end: &End,
     command: &str,
     stem: &str,
@@ -163,7 +151,7 @@ fn show_failure(
     std::fs::create_dir_all(DEFAULT_DIR)?;
     let file = Path::new(DEFAULT_DIR).join(format!("{stem}.html"));
     let wants = Wants { report: Some(&file), command: Some(command), ..Wants::default() };
-    let again = runner.run_any(work, wants)?;
+    let again = runner.run(&work, wants)?;
     let hung_both = failure.kind == Kind::Hang && matches!(again.end, End::Hung(_));
     if !hung_both && !again.end.agrees_with(end) {
         print_error(

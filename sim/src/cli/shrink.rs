@@ -17,10 +17,10 @@ use serde::Serialize;
 use super::output::{print_error, print_json, print_line};
 use super::text::{self, rough};
 use super::{DEFAULT_SCENARIO, Done, Limits, UsageError, draw, file_stem, read_schedule};
-use crate::faults::later::FullSchedule;
-use crate::faults::shrink::{self, FullTrial};
+use crate::faults::Schedule;
+use crate::faults::shrink::{self, Trial};
 use crate::play::scenario::Sut;
-use crate::runner::{AnyWork, Build, Runner, Signature, Wants};
+use crate::runner::{Build, Runner, Signature, Wants, Work};
 
 /// The interval between two frames of the spinner.
 const TURN: Duration = Duration::from_millis(200);
@@ -68,24 +68,21 @@ impl Shrink {
             print_line(format_args!("{signature}\n  before: {}", Size::of(&schedule)))?;
         }
         let mut search = Search::new(&runner, signature.clone(), started, self.time, &schedule);
-        let smallest = shrink::shrink_full(&schedule, &mut search);
+        let smallest = shrink::shrink(&schedule, &mut search);
         let runs = search.finish()?;
 
-        let named = || {
-            format!("{}.min.json", file_stem(&schedule.released.scenario, schedule.released.seed))
-                .into()
-        };
+        let named = || format!("{}.min.json", file_stem(&schedule.scenario, schedule.seed)).into();
         let out = self.out.unwrap_or_else(named);
         let stored = with_requests_if_alike(&runner, &smallest, &signature, &out)?;
         if stored.is_none() {
             print_error("warning: the file keeps seeds, because their requests alone do not fail");
         }
         let smallest = stored.unwrap_or(smallest);
-        std::fs::write(&out, Build::stamp_full(&smallest)?)?;
+        std::fs::write(&out, Build::stamp(&smallest)?)?;
         let took = started.elapsed();
         let shrunk = Shrunk {
-            scenario: &schedule.released.scenario,
-            seed: schedule.released.seed,
+            scenario: &schedule.scenario,
+            seed: schedule.seed,
             signature: &signature,
             before: Size::of(&schedule),
             after: Size::of(&smallest),
@@ -135,8 +132,8 @@ pub(crate) struct Size {
 }
 
 impl Size {
-    pub(crate) fn of(schedule: &FullSchedule) -> Self {
-        let (faults, operations, duration_millis) = shrink::size_full(schedule);
+    pub(crate) fn of(schedule: &Schedule) -> Self {
+        let (faults, operations, duration_millis) = shrink::size(schedule);
         Self { faults, operations, duration_millis }
     }
 }
@@ -152,18 +149,15 @@ impl fmt::Display for Size {
 /// `schedule` with requests in place of the operations that a run draws. It is meant for the file `out`.
 pub(super) fn with_requests(
     runner: &Runner,
-    schedule: &FullSchedule,
+    schedule: &Schedule,
     out: &Path,
-) -> io::Result<FullSchedule> {
+) -> io::Result<Schedule> {
     let (trace, mut stored) =
         (out.with_extension(format!("{}.trace", std::process::id())), schedule.clone());
-    runner.run_any(AnyWork::Full(schedule), Wants { trace: Some(&trace), ..Wants::default() })?;
+    runner.run(&Work::Schedule(schedule), Wants { trace: Some(&trace), ..Wants::default() })?;
     // A run that crashes leaves no trace.
     if trace.exists() {
-        crate::load::operation::store(
-            &mut stored.released.clients,
-            &std::fs::read_to_string(&trace)?,
-        )?;
+        crate::load::operation::store(&mut stored.clients, &std::fs::read_to_string(&trace)?)?;
         std::fs::remove_file(&trace)?;
     }
     Ok(stored)
@@ -172,18 +166,18 @@ pub(super) fn with_requests(
 /// Like [`with_requests`]. `None` if the result does not fail with `expected`.
 pub(crate) fn with_requests_if_alike(
     runner: &Runner,
-    schedule: &FullSchedule,
+    schedule: &Schedule,
     expected: &Signature,
     out: &Path,
-) -> io::Result<Option<FullSchedule>> {
+) -> io::Result<Option<Schedule>> {
     let stored = with_requests(runner, schedule, out)?;
     let is_alike = stored == *schedule || signature(runner, &stored)?.as_ref() == Some(expected);
     Ok(is_alike.then_some(stored))
 }
 
 /// The signature of the failure of `schedule`. `None` if it does not fail.
-fn signature(runner: &Runner, schedule: &FullSchedule) -> io::Result<Option<Signature>> {
-    let run = runner.run_any(AnyWork::Full(schedule), Wants::default())?;
+fn signature(runner: &Runner, schedule: &Schedule) -> io::Result<Option<Signature>> {
+    let run = runner.run(&Work::Schedule(schedule), Wants::default())?;
     Ok(run.end.failure().map(|failure| failure.signature()))
 }
 
@@ -208,7 +202,7 @@ impl<'a> Search<'a> {
         signature: Signature,
         started: Instant,
         time: Duration,
-        schedule: &FullSchedule,
+        schedule: &Schedule,
     ) -> Self {
         let bar = if io::stderr().is_terminal() {
             ProgressBar::new_spinner()
@@ -243,8 +237,8 @@ impl<'a> Search<'a> {
     }
 }
 
-impl FullTrial for Search<'_> {
-    fn fails(&mut self, schedule: &FullSchedule) -> bool {
+impl Trial for Search<'_> {
+    fn fails(&mut self, schedule: &Schedule) -> bool {
         self.runs += 1;
         let fails = match signature(self.runner, schedule) {
             Ok(found) => found.as_ref() == Some(&self.signature),

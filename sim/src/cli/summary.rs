@@ -11,7 +11,6 @@ use super::text::{grouped, indented, rough};
 use crate::check::exemptions::UNRECOVERABLE;
 use crate::play::scenario::{Sut, exemptions_of};
 use crate::record::coverage::{Coverage, DECLARED_SEEDS, FAULT_POINT, Site};
-use crate::record::sites::LaterSite;
 use crate::runner::groups::{Case, Group};
 use crate::runner::sweep::Stopped;
 use crate::runner::{Build, Failure, Plan, Signature, Sweep};
@@ -35,7 +34,6 @@ pub(super) struct Summary<'a> {
 #[derive(Default)]
 pub(super) struct Missing {
     sites: Vec<Site>,
-    later: Vec<LaterSite>,
     /// Coverage sites (named rare events) that the code under test declares.
     declared: Vec<String>,
     /// Parts of the API that no client reached, such as a certain error of a certain request.
@@ -46,7 +44,6 @@ impl Missing {
     pub(super) fn of(system: Sut, sweep: &Sweep, plan: &Plan) -> Self {
         Self {
             sites: sweep.missing(system, plan),
-            later: sweep.missing_later(system, plan),
             declared: sweep.missing_declared(system, plan),
             points: sweep.missing_points(system, plan),
         }
@@ -60,8 +57,7 @@ impl Missing {
     /// it.
     fn sites(&self) -> impl Iterator<Item = (&str, u64)> {
         let declared = self.declared.iter().map(|name| (name.as_str(), DECLARED_SEEDS));
-        let later = self.later.iter().map(|site| (site.name(), site.seeds()));
-        self.sites.iter().map(|site| (site.name(), site.seeds())).chain(later).chain(declared)
+        self.sites.iter().map(|site| (site.name(), site.seeds())).chain(declared)
     }
 }
 
@@ -178,7 +174,7 @@ impl Summary<'_> {
     fn write_losses(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let coverage = &self.sweep.coverage;
         let kinds = UNRECOVERABLE.map(|it| (coverage.exemption(&it.name()).reached, it.case()));
-        let rescued = (coverage.later(LaterSite::Rescue).fired, LaterSite::Rescue.name().into());
+        let rescued = (coverage.count(Site::Rescue).fired, Site::Rescue.name().into());
         let mut lines = kinds.into_iter().chain([rescued]).filter(|(runs, _)| *runs > 0);
         lines.try_for_each(|(runs, text)| writeln!(f, "    in {}, {text}", grouped(runs)))
     }

@@ -153,9 +153,9 @@ fn write_reports(
         };
         let stem = file_stem(case.scenario, case.seed);
         let file = |end: &str| dir.join(format!("{stem}{end}"));
-        if let Some(schedule) = piece.draw_full(system, case.seed) {
+        if let Some(schedule) = piece.draw(system, case.seed) {
             let path = file(".json");
-            std::fs::write(&path, Build::stamp_full(&schedule)?)?;
+            std::fs::write(&path, Build::stamp(&schedule)?)?;
             written.push(path);
         }
         let path = file(".html");

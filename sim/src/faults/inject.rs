@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{Either, join, join_all};
+use futures_util::future::{join, join_all};
 use yakt::env::rt;
 use yakt::raft::NodeId;
 
-use super::later::{LaterFault, LaterPlanned, Step};
 use super::stage::Stage;
-use super::{Fault, Planned, Target};
+use super::{Fault, Planned, Step, Target};
+use crate::cluster::service::Pinned;
+use crate::record::coverage::Site;
 use crate::record::hosts::{client_host, host};
-use crate::record::sites::LaterSite;
 use crate::world::env::SimEnv;
 use crate::world::runtime::spawn;
 
@@ -27,21 +27,14 @@ impl Stage {
     pub(super) async fn start_faults(
         self,
         mut begun: rt::Instant<SimEnv>,
-        released: Vec<Planned>,
-        later: Vec<LaterPlanned>,
+        mut faults: Vec<Planned>,
     ) -> Vec<Playing> {
-        let released = released.into_iter().map(|it| (it.at, Either::Left(it.fault)));
-        let later = later.into_iter().map(|it| (it.at, Either::Right(it.fault)));
-        let mut faults: Vec<_> = released.chain(later).collect();
-        faults.sort_by_key(|(at, _)| *at);
-        let is_restore = |fault: &Either<_, _>| {
-            matches!(fault, Either::Right(LaterFault::Restore | LaterFault::Import { .. }))
-        };
-        let restores = faults.iter().filter(|(_, fault)| is_restore(fault));
+        faults.sort_by_key(|planned| planned.at);
+        let restores = faults.iter().filter(|planned| planned.fault.replaces_cluster());
         let mut restores: Vec<_> =
-            restores.rev().map(|(at, _)| Duration::from_millis(*at)).collect();
+            restores.rev().map(|planned| Duration::from_millis(planned.at)).collect();
         let mut playing = Vec::new();
-        for (at, fault) in faults {
+        for Planned { at, fault } in faults {
             let time = begun + Duration::from_millis(at);
             if time >= self.over {
                 break;
@@ -49,10 +42,10 @@ impl Stage {
             if time > rt::now::<SimEnv>() {
                 rt::sleep::<SimEnv>(time - rt::now::<SimEnv>()).await;
             }
-            if is_restore(&fault) {
+            if fault.replaces_cluster() {
                 restores.pop();
                 let import = match &fault {
-                    Either::Right(LaterFault::Import { without }) => Some(&without[..]),
+                    Fault::Import { without } => Some(&without[..]),
                     _ => None,
                 };
                 self.restore_backup(import, || {
@@ -69,15 +62,12 @@ impl Stage {
     }
 
     /// Injects `fault`. Returns when all damage is repaired.
-    async fn act(self, fault: Either<Fault, LaterFault>) {
+    async fn act(self, fault: Fault) {
         if self.is_over() {
             return;
         }
         let stage = Self { background: Arc::default(), ..self };
-        match fault {
-            Either::Left(fault) => stage.inject(fault).await,
-            Either::Right(fault) => stage.inject_later(fault).await,
-        }
+        stage.inject(fault).await;
         loop {
             let injected = stage.background.lock().pop();
             let Some(injected) = injected else { break };
@@ -188,6 +178,16 @@ impl Stage {
             Fault::DelayInbound { target, latency, length } => {
                 self.delay_inbound(node(target), latency, length).await;
             }
+            Fault::SlowStorage { first, count, latency, length, kill } => {
+                self.slow_storage((first, count), latency, length, kill).await;
+            }
+            Fault::NonVoter { node: id, length } => {
+                self.replace_by_non_voter(node(Target::Node(id)), length).await;
+            }
+            Fault::Steps(steps) => self.clone().take_steps_boxed(steps).await,
+            Fault::RestoreBackup | Fault::Import { .. } => {
+                unreachable!("`start_faults` restores, and `Schedule::parse` refuses it as a step")
+            }
         }
     }
 
@@ -215,35 +215,32 @@ impl Stage {
         }
     }
 
-    async fn inject_later(&self, fault: LaterFault) {
-        match fault {
-            LaterFault::Steps(steps) => self.clone().take_steps(steps).await,
-            LaterFault::NonVoter { node, length } => {
-                self.replace_by_non_voter(self.resolve(Target::Node(node)), length).await;
+    /// Returns a boxed future, because faults may contain steps, and steps contain faults.
+    fn take_steps_boxed(self, steps: Vec<Step>) -> Pinned<'static, ()> {
+        Box::pin(self.take_steps(steps))
+    }
+
+    async fn slow_storage(
+        &self,
+        (first, count): (NodeId, u64),
+        latency: u64,
+        length: u64,
+        kill: Option<u64>,
+    ) {
+        let nodes = (first..).take(usize::try_from(count.min(self.cluster.size())).unwrap_or(0));
+        let nodes = nodes.map(|id| self.resolve(Target::Node(id)));
+        let slow = join_all(nodes.map(|id| self.slow_disk(id, latency, length)));
+        let dying = async {
+            let Some(after) = kill else { return };
+            self.wait(after).await;
+            if self.is_over() {
+                return;
             }
-            LaterFault::Restore | LaterFault::Import { .. } => {
-                unreachable!("`start_faults` restores, because later faults wait")
-            }
-            LaterFault::SlowStorage { first, count, latency, length, kill } => {
-                let nodes =
-                    (first..).take(usize::try_from(count.min(self.cluster.size())).unwrap_or(0));
-                let nodes = nodes.map(|id| self.resolve(Target::Node(id)));
-                let slow = join_all(nodes.map(|id| self.slow_disk(id, latency, length)));
-                let dying = async {
-                    let Some(after) = kill else { return };
-                    self.wait(after).await;
-                    if self.is_over() {
-                        return;
-                    }
-                    let watch = self.cluster.watch();
-                    let leaders = watch.leaders();
-                    self.kill(self.resolve(Target::Leader), length.saturating_sub(after)).await;
-                    watch
-                        .coverage()
-                        .reach_later(LaterSite::SlowElection, watch.leaders() > leaders);
-                };
-                join(slow, dying).await;
-            }
-        }
+            let watch = self.cluster.watch();
+            let leaders = watch.leaders();
+            self.kill(self.resolve(Target::Leader), length.saturating_sub(after)).await;
+            watch.coverage().reach(Site::SlowElection, watch.leaders() > leaders);
+        };
+        join(slow, dying).await;
     }
 }

@@ -11,7 +11,7 @@
 //! | [`shrink`] | makes a schedule smaller |
 //! | [`stage`] | runs a schedule on a cluster |
 //! | `inject` | starts each fault at its time |
-//! | `later` | the faults that the released [`Fault`] lacks |
+//! | `steps` | the steps of an operator, and those of a service's own hosts |
 //! | `sequence` | faults that wait for each other, or for a step of a node |
 //! | `processes`, `disks`, `descriptors` | faults of nodes |
 //! | `connections`, `cut`, `links`, `names` | faults of the network |
@@ -21,12 +21,14 @@
 //! | `stage::restore` | backups, and the restore of a whole cluster |
 //! | `clients` | clients that write and read at the time of a fault |
 
+use serde::de::{Error, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use yakt::raft::NodeId;
 
 use crate::load::operation::{Operation, is_zero};
 use crate::record::hosts::NODES;
 use crate::record::steps::StepKind;
+use crate::world::rng::SeededRng;
 
 mod clients;
 mod connections;
@@ -36,7 +38,6 @@ mod disks;
 pub mod draw;
 mod identity;
 mod inject;
-pub(crate) mod later;
 mod links;
 mod names;
 mod non_voter;
@@ -46,8 +47,14 @@ mod relapse;
 mod sequence;
 pub mod shrink;
 pub mod stage;
+mod steps;
 
 pub(crate) use links::black_hole_limit;
+pub use steps::{Replacement, Step};
+
+/// The refusal of a file with a second list of faults.
+const SECOND_LIST: &str = r#"the key `later_faults` is not supported. Append its items to `faults`, and write "restore-backup" for "restore". With jq 1.7 or later:
+  jq '.faults += [.later_faults[] | (.fault | select(. == "restore")) = "restore-backup"] | del(.later_faults)' FILE > NEW_FILE"#;
 
 /// A whole run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,10 +66,49 @@ pub struct Schedule {
     pub seed: u64,
     /// The settings of the cluster and its world.
     pub settings: Settings,
-    /// The faults, by time.
+    /// The faults. Those with the same time begin in the order of this list.
     pub faults: Vec<Planned>,
     /// The operations of each client.
     pub clients: Vec<Vec<Operation>>,
+    /// The steps of the operator who upgrades the nodes. If the file of an upgrade lacks this list,
+    /// the steps follow from the seed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<Vec<Step>>,
+}
+
+impl Schedule {
+    /// Reads a schedule's file.
+    pub(crate) fn parse(json: &str) -> serde_json::Result<Self> {
+        #[derive(Deserialize)]
+        struct Refused {
+            later_faults: Option<IgnoredAny>,
+        }
+        let mut schedule: Self = serde_json::from_str(json)?;
+        if serde_json::from_str::<Refused>(json)?.later_faults.is_some() {
+            return Err(Error::custom(SECOND_LIST));
+        }
+        let inner = schedule.faults.iter().flat_map(|it| it.fault.parts().into_iter().skip(1));
+        let of_upgrade = schedule.upgrade.iter().flatten().filter_map(Step::fault);
+        if inner.chain(of_upgrade.flat_map(Fault::parts)).any(Fault::replaces_cluster) {
+            return Err(Error::custom(
+                "`restore-backup` and `import` end all other faults, so they cannot be a step. \
+                 Give each its own item in `faults`",
+            ));
+        }
+        if schedule.upgrade.is_none() && draw::is_upgrade(&schedule.scenario) {
+            schedule.upgrade = Some(draw::draw_upgrade(&schedule));
+        }
+        Ok(schedule)
+    }
+
+    /// The random numbers of the actor with this `salt`, and the end of the faults in milliseconds.
+    pub(crate) fn planner(&self, salt: u64) -> (SeededRng, u64) {
+        (SeededRng::new(self.seed ^ (salt << 32)), self.settings.duration_millis)
+    }
+
+    pub(crate) fn add(&mut self, at: u64, steps: Vec<Step>) {
+        self.faults.push(Planned { at, fault: Fault::Steps(steps) });
+    }
 }
 
 /// The settings of a cluster and its world. The names of time fields end with their unit.
@@ -357,6 +403,22 @@ pub enum Fault {
     AskRemoval { target: Target, at: Target },
     /// All messages from other nodes to a node arrive late.
     DelayInbound { target: Target, latency: u64, length: u64 },
+    /// The disks of `count` nodes are slow together, as on shared storage. With `kill`, the leader
+    /// dies after this time.
+    SlowStorage { first: NodeId, count: u64, latency: u64, length: u64, kill: Option<u64> },
+    /// The node is replaced by a non-voter, which the operator promotes after `length`.
+    NonVoter { node: NodeId, length: u64 },
+    /// Each step begins after the previous one has ended.
+    Steps(Vec<Step>),
+    /// The earlier faults end, and all nodes lose their disks. The operator restores the last
+    /// [`Step::Backup`] by the manual. Later faults wait for that.
+    RestoreBackup,
+    /// Like `RestoreBackup`, but the operator imports the copies of the state that the service's
+    /// own hosts keep, such as Kafka's brokers. The hosts in `without` are left out.
+    Import {
+        #[serde(default)]
+        without: Vec<i32>,
+    },
 }
 
 impl Fault {
@@ -372,11 +434,17 @@ impl Fault {
         }
     }
 
+    /// Whether this fault replaces all nodes. Such a fault is never a part of another one.
+    const fn replaces_cluster(&self) -> bool {
+        matches!(self, Self::RestoreBackup | Self::Import { .. })
+    }
+
     /// This fault, and all faults that it contains.
     #[must_use]
     pub fn parts(&self) -> Vec<&Self> {
         let inner: Vec<&Self> = match self {
             Self::Sequence { steps, .. } => steps.iter().collect(),
+            Self::Steps(steps) => steps.iter().filter_map(Step::fault).collect(),
             Self::AtStep { fault, .. } | Self::Meanwhile(fault) => vec![fault],
             _ => Vec::new(),
         };

@@ -9,8 +9,8 @@ use super::processes::REMOVAL_LIMIT;
 use super::stage::Stage;
 use crate::check::members::Order;
 use crate::load::client::Client;
+use crate::record::coverage::Site;
 use crate::record::hosts::http;
-use crate::record::sites::LaterSite;
 use crate::world::env::SimEnv;
 
 /// Pause between two looks for a non-voter.
@@ -40,7 +40,7 @@ impl Stage {
             if members.iter().any(|member| member.id == id && member.non_voter) {
                 let answer = client.send(&http(asked), &Order::Promotion.request(id)).await;
                 let is_promoted = answer.is_ok_and(|answer| answer.status.is_success());
-                cluster.watch().coverage().reach_later(LaterSite::Promotion, is_promoted);
+                cluster.watch().coverage().reach(Site::Promotion, is_promoted);
             }
             rt::sleep::<SimEnv>(LOOK_INTERVAL).await;
         }

@@ -1,8 +1,7 @@
 //! Makes a failing schedule smaller. Delta debugging (Zeller and Hildebrandt, 2002) removes faults
 //! and operations. Then the settings are simplified.
 
-use super::later::{FullSchedule, LaterFault, Step};
-use super::{Fault, Schedule, Settings};
+use super::{Fault, Schedule, Settings, Step};
 
 /// Runs smaller schedules.
 pub trait Trial {
@@ -13,81 +12,53 @@ pub trait Trial {
     fn goes_on(&self) -> bool;
 }
 
-/// Like [`Trial`], for schedules with later faults.
-pub(crate) trait FullTrial {
-    fn fails(&mut self, schedule: &FullSchedule) -> bool;
-    fn goes_on(&self) -> bool;
-}
-
-impl<T: Trial> FullTrial for T {
-    fn fails(&mut self, schedule: &FullSchedule) -> bool {
-        Trial::fails(self, &schedule.released)
-    }
-
-    fn goes_on(&self) -> bool {
-        Trial::goes_on(self)
-    }
-}
-
 /// Returns the smallest schedule found that still fails in the same way.
 pub fn shrink(schedule: &Schedule, trial: &mut impl Trial) -> Schedule {
-    shrink_full(&schedule.clone().into(), trial).released
-}
-
-/// Like [`shrink`].
-pub(crate) fn shrink_full(schedule: &FullSchedule, trial: &mut impl FullTrial) -> FullSchedule {
     let mut best = schedule.clone();
     loop {
-        let before = size_full(&best);
+        let before = size(&best);
         shrink_clients(&mut best, trial);
-        shrink_list(&mut best, trial, |it| &mut it.later_faults);
-        shrink_list(&mut best, trial, |it| &mut it.released.faults);
+        shrink_list(&mut best, trial, |it| &mut it.faults);
         shrink_sequences(&mut best, trial);
         for place in 0..step_lists(&mut best).len() {
             shrink_list(&mut best, trial, |it| step_lists(it).swap_remove(place));
         }
-        for client in 0..best.released.clients.len() {
-            shrink_list(&mut best, trial, |it| &mut it.released.clients[client]);
+        for client in 0..best.clients.len() {
+            shrink_list(&mut best, trial, |it| &mut it.clients[client]);
         }
         shrink_settings(&mut best, trial);
-        if size_full(&best) >= before || !trial.goes_on() {
+        if size(&best) >= before || !trial.goes_on() {
             return best;
         }
     }
 }
 
-/// The size of a schedule: its faults, its operations, and its duration in milliseconds.
+/// The size of a schedule: its faults and steps, its operations, and its duration in milliseconds.
 #[must_use]
 pub fn size(schedule: &Schedule) -> (usize, usize, u64) {
     let operations = schedule.clients.iter().map(Vec::len).sum();
-    (schedule.faults.len(), operations, schedule.settings.duration_millis)
-}
-
-/// Like [`size`].
-pub(crate) fn size_full(schedule: &FullSchedule) -> (usize, usize, u64) {
-    let (faults, operations, duration) = size(&schedule.released);
-    let later = schedule.later_faults.iter().map(|planned| match &planned.fault {
-        LaterFault::Steps(steps) => steps.len().max(1),
+    let faults = schedule.faults.iter().map(|planned| match &planned.fault {
+        Fault::Steps(steps) => steps.len().max(1),
         _ => 1,
     });
-    let later: usize = later.chain(schedule.upgrade.as_ref().map(Vec::len)).sum();
-    (faults + later, operations, duration)
+    let faults = faults.chain(schedule.upgrade.as_ref().map(Vec::len)).sum();
+    (faults, operations, schedule.settings.duration_millis)
 }
 
-/// The steps of each later fault that has some, and those of the upgrade.
-fn step_lists(schedule: &mut FullSchedule) -> Vec<&mut Vec<Step>> {
-    let later = schedule.later_faults.iter_mut().filter_map(|planned| match &mut planned.fault {
-        LaterFault::Steps(steps) => Some(steps),
+/// The steps of each fault that has some, and those of the upgrade.
+fn step_lists(schedule: &mut Schedule) -> Vec<&mut Vec<Step>> {
+    let lists = schedule.faults.iter_mut().filter_map(|planned| match &mut planned.fault {
+        Fault::Steps(steps) => Some(steps),
         _ => None,
     });
-    later.chain(&mut schedule.upgrade).collect()
+    lists.chain(&mut schedule.upgrade).collect()
 }
 
 /// Removes the items of `list` that are not needed to reproduce the failure.
 fn shrink_list<T: Clone>(
-    best: &mut FullSchedule,
-    trial: &mut impl FullTrial,
-    list: impl Fn(&mut FullSchedule) -> &mut Vec<T>,
+    best: &mut Schedule,
+    trial: &mut impl Trial,
+    list: impl Fn(&mut Schedule) -> &mut Vec<T>,
 ) {
     let mut candidate = best.clone();
     *list(best) = minimal(list(best).clone(), |items| {
@@ -98,13 +69,13 @@ fn shrink_list<T: Clone>(
 
 /// Tries to remove all operations of one client at a time. The empty clients stay, so the others
 /// keep their names.
-fn shrink_clients(best: &mut FullSchedule, trial: &mut impl FullTrial) {
-    for client in 0..best.released.clients.len() {
-        if best.released.clients[client].is_empty() {
+fn shrink_clients(best: &mut Schedule, trial: &mut impl Trial) {
+    for client in 0..best.clients.len() {
+        if best.clients[client].is_empty() {
             continue;
         }
         let mut candidate = best.clone();
-        candidate.released.clients[client].clear();
+        candidate.clients[client].clear();
         if trial.goes_on() && trial.fails(&candidate) {
             *best = candidate;
         }
@@ -112,14 +83,14 @@ fn shrink_clients(best: &mut FullSchedule, trial: &mut impl FullTrial) {
 }
 
 /// Removes from each sequence the steps that are not needed to reproduce the failure.
-fn shrink_sequences(best: &mut FullSchedule, trial: &mut impl FullTrial) {
-    for place in 0..best.released.faults.len() {
-        let Fault::Sequence { of, steps } = best.released.faults[place].fault.clone() else {
+fn shrink_sequences(best: &mut Schedule, trial: &mut impl Trial) {
+    for place in 0..best.faults.len() {
+        let Fault::Sequence { of, steps } = best.faults[place].fault.clone() else {
             continue;
         };
-        let with = |best: &FullSchedule, steps: &[Fault]| {
+        let with = |best: &Schedule, steps: &[Fault]| {
             let mut candidate = best.clone();
-            candidate.released.faults[place].fault = Fault::Sequence { of, steps: steps.to_vec() };
+            candidate.faults[place].fault = Fault::Sequence { of, steps: steps.to_vec() };
             candidate
         };
         let steps =
@@ -130,7 +101,7 @@ fn shrink_sequences(best: &mut FullSchedule, trial: &mut impl FullTrial) {
 
 /// Sets each setting to its simplest value, if the schedule then still fails. Then halves the
 /// duration as long as the schedule still fails.
-fn shrink_settings(best: &mut FullSchedule, trial: &mut impl FullTrial) {
+fn shrink_settings(best: &mut Schedule, trial: &mut impl Trial) {
     let plain: [fn(&mut Settings); 7] = [
         |settings| settings.clock_millis.fill(0),
         |settings| settings.drift_ppm.fill(0),
@@ -142,14 +113,14 @@ fn shrink_settings(best: &mut FullSchedule, trial: &mut impl FullTrial) {
     ];
     for simplify in plain {
         let mut candidate = best.clone();
-        simplify(&mut candidate.released.settings);
+        simplify(&mut candidate.settings);
         if candidate != *best && trial.goes_on() && trial.fails(&candidate) {
             *best = candidate;
         }
     }
-    while trial.goes_on() && best.released.settings.duration_millis > 100 {
+    while trial.goes_on() && best.settings.duration_millis > 100 {
         let mut candidate = best.clone();
-        candidate.released.settings.duration_millis /= 2;
+        candidate.settings.duration_millis /= 2;
         if !trial.fails(&candidate) {
             return;
         }
@@ -230,10 +201,10 @@ mod tests {
         let mut trial = PauseAndRead { runs: 0 };
         let failing = (0..1_000)
             .map(|seed| theme.draw(SYSTEM, seed))
-            .find(|schedule| Trial::fails(&mut trial, schedule))
+            .find(|schedule| trial.fails(schedule))
             .unwrap();
         let smallest = shrink(&failing, &mut trial);
-        assert!(Trial::fails(&mut trial, &smallest));
+        assert!(trial.fails(&smallest));
         let (faults, operations, duration) = size(&smallest);
         assert_eq!((faults, operations), (1, 1));
         assert!(duration <= 100, "{duration}");
@@ -267,9 +238,9 @@ mod tests {
     /// Fails as long as the schedule's file has all these words.
     struct Words(&'static [&'static str]);
 
-    impl FullTrial for Words {
-        fn fails(&mut self, schedule: &FullSchedule) -> bool {
-            let file = serde_json::json!([schedule.later_faults, schedule.upgrade]).to_string();
+    impl Trial for Words {
+        fn fails(&mut self, schedule: &Schedule) -> bool {
+            let file = serde_json::json!([schedule.faults, schedule.upgrade]).to_string();
             self.0.iter().all(|word| file.contains(word))
         }
 
@@ -280,11 +251,13 @@ mod tests {
 
     #[test]
     fn backups_restores_and_upgrades_lose_the_steps_that_a_failure_does_not_need() {
-        for (name, words) in [("kafka", &["backup", "restore"][..]), ("upgrade", &["activate"])] {
+        for (name, words) in
+            [("kafka", &["\"backup\"", "restore-backup"][..]), ("upgrade", &["activate"])]
+        {
             let scenario = crate::play::find(SYSTEM, name).unwrap();
-            let mut drawn = (0..100).filter_map(|seed| scenario.draw_full(seed));
+            let mut drawn = (0..100).filter_map(|seed| scenario.draw(seed));
             let failing = drawn.find(|it| Words(words).fails(it)).unwrap();
-            assert_eq!(size_full(&shrink_full(&failing, &mut Words(words))).0, words.len());
+            assert_eq!(size(&shrink(&failing, &mut Words(words))).0, words.len());
         }
     }
 }

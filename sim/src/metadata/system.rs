@@ -20,7 +20,6 @@ use crate::cluster::Cluster;
 use crate::cluster::service::{Pinned, Server, Service};
 use crate::faults::Schedule;
 use crate::faults::draw::Theme;
-use crate::faults::later::FullSchedule;
 use crate::load::client::Client;
 use crate::load::operation::Operation;
 use crate::load::{Clients, Demand, STEADY_OPERATIONS, Session};
@@ -76,7 +75,7 @@ impl MetadataService {
     }
 
     /// Adds the steps of the actors.
-    pub(super) fn extend(&self, schedule: &mut FullSchedule) {
+    pub(super) fn extend(&self, schedule: &mut Schedule) {
         for actor in self.actors {
             match actor {
                 Actor::Jobs => jobs::extend(schedule),

@@ -14,8 +14,7 @@ use self::run::Run;
 use self::scenario::{Scenario, Script, Source, Sut, run_command};
 use crate::cluster::{Cluster, lines};
 use crate::faults::Schedule;
-use crate::faults::draw::{Family, Theme};
-use crate::faults::later::{self, FullSchedule};
+use crate::faults::draw::{self, Family, Theme};
 use crate::faults::stage;
 use crate::record::coverage::{Coverage, Site};
 use crate::record::hosts::{NODES, host};
@@ -57,7 +56,7 @@ const SIZES: Theme = Theme { name: "sizes", is_varied: true, duration_long: None
 
 /// Like `SWARM`, while an operator upgrades the cluster: see `faults::stage::upgrade`.
 const UPGRADE: Theme = Theme {
-    name: later::UPGRADE,
+    name: draw::UPGRADE,
     duration: (Duration::from_secs(20), Duration::from_secs(80)),
     duration_long: None,
     ..SWARM
@@ -189,24 +188,13 @@ pub fn play(system: Sut, script: Script, wants: Wants) -> Played {
 /// panic.
 #[must_use]
 pub fn play_recorded(system: Sut, script: Script, trace_lines: bool, recorder: Recorder) -> Played {
-    let schedule = script.full_schedule(system);
-    play_full(system, script, schedule, trace_lines, recorder)
-}
-
-/// Like [`play_recorded`], with the schedule of `script`.
-pub(crate) fn play_full(
-    system: Sut,
-    script: Script,
-    schedule: Option<FullSchedule>,
-    trace_lines: bool,
-    recorder: Recorder,
-) -> Played {
+    let schedule = script.schedule();
     let (_, seed) = script.name();
     let table = scenario::exemptions_of(system);
     let system = script.system(system);
     simulate(seed, move || async move {
         let (name, seed) = script.name();
-        let (net, nodes, buggify) = match schedule.as_ref().map(|full| &full.released) {
+        let (net, nodes, buggify) = match &schedule {
             Some(Schedule { settings, .. }) => {
                 (settings.network(), settings.nodes, settings.buggify)
             }
@@ -241,13 +229,13 @@ pub(crate) fn play_full(
 }
 
 /// Runs `script`, and returns the outcome.
-async fn play_script(run: Run, script: Script, schedule: Option<FullSchedule>) -> Outcome {
+async fn play_script(run: Run, script: Script, schedule: Option<Schedule>) -> Outcome {
     let started = rt::now::<SimEnv>();
     let (service, cluster) = (run.service, run.cluster.clone());
     let counting = spawn(count_connections(cluster.clone()));
     let played = match (schedule, script) {
         (Some(schedule), _) => {
-            let settings = &schedule.released.settings;
+            let settings = &schedule.settings;
             let run = run.with_options(settings.raft());
             let cluster = run.cluster.knowing_founder_only(settings.founder_only);
             let run = Run { cluster, ends_quietly: true, ..run };
@@ -287,9 +275,9 @@ async fn play_script(run: Run, script: Script, schedule: Option<FullSchedule>) -
 }
 
 /// Runs `schedule`, and then the checks at the end of a run.
-async fn play_schedule(run: Run, schedule: FullSchedule) -> Result<Run, Violation> {
+async fn play_schedule(run: Run, schedule: Schedule) -> Result<Run, Violation> {
     let run = Run { upgrades: schedule.upgrade.is_some(), ..run };
-    let (workload, attendants) = stage::play_full(run.service, &run.cluster, schedule).await?;
+    let (workload, attendants) = stage::play(run.service, &run.cluster, schedule).await?;
     let finished = run.finish(workload).await;
     attendants.dismiss();
     finished

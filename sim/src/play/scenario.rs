@@ -11,8 +11,7 @@ use std::pin::Pin;
 use super::run::Run;
 use crate::cluster::service::Service;
 use crate::faults::Schedule;
-use crate::faults::draw::Theme;
-use crate::faults::later::{FullSchedule, is_upgrade};
+use crate::faults::draw::{Theme, draw_upgrade, is_upgrade};
 use crate::faults::stage::upgrade;
 use crate::load::Clients;
 use crate::record::Violation;
@@ -76,7 +75,7 @@ pub struct Scenario {
     pub(crate) is_long: bool,
     /// Whether `--scenario drawn` leaves it out.
     pub(crate) is_special: bool,
-    /// Whether its seeds have every kind of later fault, so that a sweep can demand their effects.
+    /// Whether a sweep of it can demand every site: see `Site::needs_all_faults`.
     pub(crate) has_all_faults: bool,
 }
 
@@ -86,11 +85,9 @@ pub(crate) enum Source {
     Scripted(fn(Run) -> Scripted),
     Drawn(Theme),
     /// Like `Drawn`. The function adds the steps of the service.
-    Extended(Theme, fn(&mut FullSchedule)),
-    /// Like `Extended`. The first function draws the released part of the schedule.
-    Shaped(Theme, fn(Theme, u64) -> Schedule, fn(&mut FullSchedule)),
-    /// A function draws the schedule of a seed.
-    Custom(fn(u64) -> Schedule),
+    Extended(Theme, fn(&mut Schedule)),
+    /// Like `Extended`. The first function draws the schedule in place of the theme.
+    Shaped(Theme, fn(Theme, u64) -> Schedule, fn(&mut Schedule)),
 }
 
 impl std::fmt::Debug for Scenario {
@@ -132,12 +129,12 @@ impl Scenario {
         Self::new(system, theme.name, about, Source::Drawn(theme))
     }
 
-    /// Like [`drawn`](Self::drawn), and `extend` adds later faults to each schedule.
+    /// Like [`drawn`](Self::drawn), and `extend` adds steps to each schedule.
     pub(crate) const fn extended(
         system: Sut,
         theme: Theme,
         about: &'static str,
-        extend: fn(&mut FullSchedule),
+        extend: fn(&mut Schedule),
     ) -> Self {
         Self::new(system, theme.name, about, Source::Extended(theme, extend))
     }
@@ -153,16 +150,6 @@ impl Scenario {
         Self::new(system, name, about, Source::Scripted(play))
     }
 
-    /// A scenario of `system` whose schedules `draw` generates.
-    pub(crate) const fn custom(
-        system: Sut,
-        name: &'static str,
-        about: &'static str,
-        draw: fn(u64) -> Schedule,
-    ) -> Self {
-        Self::new(system, name, about, Source::Custom(draw))
-    }
-
     /// The system that it simulates.
     #[must_use]
     pub fn system(self) -> Sut {
@@ -172,34 +159,23 @@ impl Scenario {
     /// The schedule of `seed`, if this scenario is drawn.
     #[must_use]
     pub fn draw(self, seed: u64) -> Option<Schedule> {
-        let mut schedule = match self.source {
+        let (theme, mut schedule) = match self.source {
             Source::Scripted(_) => return None,
             Source::Drawn(theme) | Source::Extended(theme, _) => {
-                Theme { nodes: self.system.nodes(), ..theme }.draw(self.system, seed)
+                (theme, Theme { nodes: self.system.nodes(), ..theme }.draw(self.system, seed))
             }
-            Source::Shaped(theme, draw, _) => draw(theme, seed),
-            Source::Custom(draw) => {
-                return Some(Schedule { scenario: self.name.to_owned(), seed, ..draw(seed) });
-            }
+            Source::Shaped(theme, draw, _) => (theme, draw(theme, seed)),
         };
+        theme.add_conditions(&mut schedule);
         if is_upgrade(self.name) {
             upgrade::shorten_logs(&mut schedule);
+            schedule.upgrade = Some(draw_upgrade(&schedule));
         }
+        if let Source::Extended(_, extend) | Source::Shaped(_, _, extend) = self.source {
+            extend(&mut schedule);
+        }
+        schedule.faults.sort_by_key(|planned| planned.at);
         Some(schedule)
-    }
-
-    /// Like [`draw`](Self::draw), with the later faults.
-    pub(crate) fn draw_full(self, seed: u64) -> Option<FullSchedule> {
-        let released = self.draw(seed)?;
-        Some(match &self.source {
-            Source::Drawn(theme) => FullSchedule::draw(theme, released),
-            Source::Extended(theme, extend) | Source::Shaped(theme, _, extend) => {
-                let mut schedule = FullSchedule::draw(theme, released);
-                extend(&mut schedule);
-                schedule
-            }
-            Source::Scripted(_) | Source::Custom(_) => released.into(),
-        })
     }
 }
 
@@ -231,20 +207,6 @@ impl Script {
             Self::Schedule(schedule) => {
                 let found = super::find(default, &schedule.scenario);
                 found.map_or(default, |scenario| scenario.system)
-            }
-        }
-    }
-
-    /// Its schedule with the later faults. The unchanged schedule of a seed has the seed's, so that
-    /// both give the same run.
-    pub(crate) fn full_schedule(&self, system: Sut) -> Option<FullSchedule> {
-        match self {
-            Self::Seed(scenario, seed) => scenario.draw_full(*seed),
-            Self::Schedule(schedule) => {
-                let scenario = super::find(system, &schedule.scenario);
-                let drawn = scenario.and_then(|scenario| scenario.draw_full(schedule.seed));
-                let drawn = drawn.filter(|drawn| drawn.released == **schedule);
-                Some(drawn.unwrap_or_else(|| (**schedule).clone().into()))
             }
         }
     }

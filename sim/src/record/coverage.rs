@@ -11,7 +11,6 @@ use std::sync::{Arc, MutexGuard};
 use serde::{Deserialize, Serialize};
 use yakt::sync::Mutex;
 
-use super::sites::LaterSite;
 pub use super::sites::Site;
 
 /// The counters of a site.
@@ -39,7 +38,6 @@ pub struct Coverage(Arc<Mutex<Counts>>);
 struct Counts {
     /// The counters, in the order of [`Site::ALL`].
     sites: Vec<Count>,
-    later: BTreeMap<LaterSite, Count>,
     /// The number of runs that reached each *point* of the service's API, such as an operation or
     /// an error code. See [`Clients::points`](crate::load::Clients::points).
     points: BTreeMap<String, u64>,
@@ -75,10 +73,9 @@ impl From<Coverage> for BTreeMap<String, Count> {
         let declared = coverage.declared().into_iter();
         let declared = declared.map(|(name, count)| (format!("{DECLARED}{name}"), count));
         let undecided = coverage.undecided().map(|what| (what, Count { reached: 1, fired: 1 }));
-        let later = LaterSite::ALL.iter().map(|it| (it.name().to_owned(), coverage.later(*it)));
         let exempt = coverage.lock().exemptions.clone().into_iter();
         let exempt = exempt.map(|(name, count)| (format!("{EXEMPT}{name}"), count));
-        sites.chain(later).chain(points).chain(declared).chain(exempt).chain(undecided).collect()
+        sites.chain(points).chain(declared).chain(exempt).chain(undecided).collect()
     }
 }
 
@@ -96,8 +93,6 @@ impl From<BTreeMap<String, Count>> for Coverage {
                 coverage.lock().declared.insert(site.to_owned(), *count);
             } else if let Some(row) = name.strip_prefix(EXEMPT) {
                 coverage.lock().exemptions.insert(row.to_owned(), *count);
-            } else if let Some(site) = LaterSite::ALL.iter().find(|site| site.name() == name) {
-                coverage.lock().later.insert(*site, *count);
             } else if name.starts_with(super::UNDECIDED) {
                 coverage.leave_undecided(name.clone());
             }
@@ -128,20 +123,6 @@ impl Coverage {
     #[must_use]
     pub fn count(&self, site: Site) -> Count {
         self.lock().sites.get(site as usize).copied().unwrap_or_default()
-    }
-
-    /// Like [`reach`](Self::reach).
-    pub(crate) fn reach_later(&self, site: LaterSite, fired: bool) {
-        self.lock()
-            .later
-            .entry(site)
-            .or_default()
-            .add(Count { reached: 1, fired: u64::from(fired) });
-    }
-
-    /// Like [`count`](Self::count).
-    pub(crate) fn later(&self, site: LaterSite) -> Count {
-        self.lock().later.get(&site).copied().unwrap_or_default()
     }
 
     /// Counts the points of the service's API that a run reached.
@@ -221,14 +202,10 @@ impl Coverage {
         }
         let points = other.lock().points.clone();
         let declared = other.declared();
-        let later = other.lock().later.clone();
         let exemptions = other.lock().exemptions.clone();
         let mut counts = self.lock();
         for (name, count) in exemptions {
             counts.exemptions.entry(name).or_default().add(count);
-        }
-        for (site, count) in later {
-            counts.later.entry(site).or_default().add(count);
         }
         for (point, runs) in points {
             *counts.points.entry(point).or_default() += runs;
@@ -282,10 +259,10 @@ mod tests {
         one.reach_declared("a lease expired", true);
         other.reach_declared("a lease expired", false);
         other.reach_declared("a lock is contended", false);
-        other.reach_later(LaterSite::SlowElection, true);
+        other.reach(Site::SlowElection, true);
         let json = serde_json::to_string(&other).unwrap();
         one.merge(&serde_json::from_str(&json).unwrap());
-        assert_eq!(one.later(LaterSite::SlowElection), Count { reached: 1, fired: 1 });
+        assert_eq!(one.count(Site::SlowElection), Count { reached: 1, fired: 1 });
         assert_eq!(one.declared()["a lease expired"], Count { reached: 2, fired: 1 });
         assert_eq!(one.missing_declared(DECLARED_SEEDS, &[]), ["a lock is contended"]);
     }

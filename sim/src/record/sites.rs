@@ -3,32 +3,32 @@
 use yakt::raft::NodeId;
 
 macro_rules! sites {
-    ($(#[$about:meta])* $vis:vis enum $type:ident; $(
+    ($(
         $(#[$doc:meta])* $name:ident = $text:literal, within $seeds:literal, nodes $nodes:literal;
     )*) => {
-        $(#[$about])*
+        /// A rare event.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        $vis enum $type { $($(#[$doc])* $name),* }
+        pub enum Site { $($(#[$doc])* $name),* }
 
-        impl $type {
+        impl Site {
             /// All sites.
-            $vis const ALL: &[Self] = &[$(Self::$name),*];
+            pub const ALL: &[Self] = &[$(Self::$name),*];
 
             /// The name of the site in tables.
             #[must_use]
-            $vis const fn name(self) -> &'static str {
+            pub const fn name(self) -> &'static str {
                 match self { $(Self::$name => $text),* }
             }
 
             /// The number of seeds of `swarm` within which the site should fire at least once.
             #[must_use]
-            $vis const fn seeds(self) -> u64 {
+            pub const fn seeds(self) -> u64 {
                 match self { $(Self::$name => $seeds),* }
             }
 
             /// The smallest cluster in which the site should fire, in nodes.
             #[must_use]
-            $vis const fn nodes_min(self) -> NodeId {
+            pub const fn nodes_min(self) -> NodeId {
                 match self { $(Self::$name => $nodes),* }
             }
         }
@@ -36,25 +36,6 @@ macro_rules! sites {
 }
 
 sites! {
-    /// A rare event that [`Site`] cannot name, because it is released and exhaustive.
-    pub(crate) enum LaterSite;
-
-    /// Reached: the leader dies while several disks are slow. Fires: another node is elected.
-    SlowElection = "a leader was elected while most disks were slow", within 120, nodes 3;
-    /// Fires: an otherwise healthy cluster on slow disks has replaced its leader in time.
-    SlowSuccession = "a healthy cluster on slow disks replaced its leader", within 60, nodes 3;
-    /// Reached: the operator asks for the promotion of a non-voter. Fires: it succeeds.
-    Promotion = "a non-voter was promoted", within 120, nodes 3;
-    /// Reached: a run ends with a healthy cluster. Fires: its routes allow a drill of members.
-    Drill = "an operator followed a procedure for members", within 60, nodes 1;
-    /// Reached: a run is unrecoverable. Fires: a directory is left, from which a new cluster forms.
-    Rescue = "a cluster was recovered from a survivor", within 500, nodes 3;
-}
-
-sites! {
-    /// A rare event.
-    pub enum Site;
-
     /// Reached: a node starts. Fires: it finds a log.
     Recovery = "a node recovered a log from its disk", within 10, nodes 1;
     /// Reached: the power fails. Fires: some of the writes that waited for their sync are on the
@@ -168,9 +149,32 @@ sites! {
     RotWhileRunning = "bits rotted while a node ran", within 60, nodes 3;
     /// Reached: a run ends. Fires: it was unrecoverable.
     Unrecoverable = "a majority lost their disks", within 2000, nodes 1;
+    /// Reached: the leader dies while several disks are slow. Fires: another node is elected.
+    SlowElection = "a leader was elected while most disks were slow", within 120, nodes 3;
+    /// Fires: an otherwise healthy cluster on slow disks has replaced its leader in time.
+    SlowSuccession = "a healthy cluster on slow disks replaced its leader", within 60, nodes 3;
+    /// Reached: the operator asks for the promotion of a non-voter. Fires: it succeeds.
+    Promotion = "a non-voter was promoted", within 120, nodes 3;
+    /// Reached: a run ends with a healthy cluster. Fires: its routes allow a drill of members.
+    Drill = "an operator followed a procedure for members", within 60, nodes 1;
+    /// Reached: a run is unrecoverable. Fires: a directory is left, from which a new cluster forms.
+    Rescue = "a cluster was recovered from a survivor", within 500, nodes 3;
 }
 
 impl Site {
+    /// Whether only the scenario with all faults, `swarm`, must reach the site.
+    #[must_use]
+    pub const fn needs_all_faults(self) -> bool {
+        matches!(
+            self,
+            Self::SlowElection
+                | Self::SlowSuccession
+                | Self::Promotion
+                | Self::Drill
+                | Self::Rescue
+        )
+    }
+
     /// Whether the site needs clients that use features of the metadata service: keys, polls,
     /// compression, large requests and large states.
     #[must_use]

@@ -17,7 +17,6 @@ use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::faults::Schedule;
-use crate::faults::later::FullSchedule;
 
 /// The build of a program.
 #[derive(Clone, Debug, Serialize)]
@@ -49,16 +48,11 @@ impl Build {
     ///
     /// If serialization fails.
     pub fn stamp(schedule: &Schedule) -> serde_json::Result<String> {
-        Self::stamp_full(&schedule.clone().into())
-    }
-
-    /// Like [`stamp`](Self::stamp).
-    pub(crate) fn stamp_full(schedule: &FullSchedule) -> serde_json::Result<String> {
         #[derive(Serialize)]
         struct Stamped<'a> {
             build: &'a Build,
             #[serde(flatten)]
-            schedule: &'a FullSchedule,
+            schedule: &'a Schedule,
         }
         let stamped = Stamped { build: Self::current(), schedule };
         Ok(serde_json::to_string_pretty(&stamped)? + "\n")

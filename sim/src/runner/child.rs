@@ -23,9 +23,8 @@ use super::process::HANG_REPORT_TIME;
 use super::selftest::Selftest;
 use crate::check::exemptions::ASSERTION_AFTER_FORK;
 use crate::faults::Schedule;
-use crate::faults::later::FullSchedule;
 use crate::play::scenario::{Script, Sut, run_command};
-use crate::play::{Played, play_full, play_recorded};
+use crate::play::{Played, play_recorded};
 use crate::record::recorder::{Recorder, frame};
 use crate::record::recording::Recording;
 use crate::record::{Broken, Verdict};
@@ -63,12 +62,11 @@ fn play(job: &str, system: Sut) -> Result<ExitCode, Box<dyn Error>> {
                 Part::Selftest(selftest, *seed, selftest.draw(system, *seed))
             }
         },
-        Play::Schedule | Play::FullSchedule => {
-            let full = FullSchedule::parse(&first_line.recv()?)?;
-            match (Selftest::find(&full.released.scenario), &job.play) {
-                (Some(test), _) => Part::Selftest(test, full.released.seed, Some(full.released)),
-                (None, Play::FullSchedule) => Part::Full(full),
-                (None, _) => Part::Script(Script::Schedule(Box::new(full.released))),
+        Play::Schedule => {
+            let schedule = Schedule::parse(&first_line.recv()?)?;
+            match Selftest::find(&schedule.scenario) {
+                Some(test) => Part::Selftest(test, schedule.seed, Some(schedule)),
+                None => Part::Script(Script::Schedule(Box::new(schedule))),
             }
         }
     };
@@ -163,7 +161,6 @@ fn is_excused(panic: &Panic, has_forked: bool) -> bool {
 /// The run to execute.
 enum Part {
     Script(Script),
-    Full(FullSchedule),
     Selftest(Selftest, u64, Option<Schedule>),
 }
 
@@ -172,7 +169,6 @@ impl Part {
     fn name(&self) -> (String, u64) {
         match self {
             Self::Script(script) => script.name(),
-            Self::Full(full) => (full.released.scenario.clone(), full.released.seed),
             Self::Selftest(selftest, seed, _) => (selftest.name().to_owned(), *seed),
         }
     }
@@ -180,10 +176,6 @@ impl Part {
     fn play(self, system: Sut, trace_lines: bool, recorder: Recorder) -> Played {
         match self {
             Self::Script(script) => play_recorded(system, script, trace_lines, recorder),
-            Self::Full(full) => {
-                let script = Script::Schedule(Box::new(full.released.clone()));
-                play_full(system, script, Some(full), trace_lines, recorder)
-            }
             Self::Selftest(selftest, seed, schedule) => {
                 selftest.play(seed, schedule.as_ref(), trace_lines, &recorder)
             }

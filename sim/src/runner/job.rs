@@ -24,7 +24,6 @@ use serde::{Deserialize, Serialize};
 
 use super::selftest::Selftest;
 use crate::faults::Schedule;
-use crate::faults::later::FullSchedule;
 use crate::play;
 use crate::play::scenario::{Scenario, Sut};
 use crate::record::Outcome;
@@ -72,14 +71,6 @@ impl Piece {
             Self::Selftest(selftest) => selftest.draw(system, seed),
         }
     }
-
-    /// Like [`draw`](Self::draw), with the later faults.
-    pub(crate) fn draw_full(self, system: Sut, seed: u64) -> Option<FullSchedule> {
-        match self {
-            Self::Scenario(scenario) => scenario.draw_full(seed),
-            Self::Selftest(_) => self.draw(system, seed).map(Into::into),
-        }
-    }
 }
 
 impl fmt::Debug for Piece {
@@ -113,13 +104,6 @@ pub enum Work<'a> {
     Schedule(&'a Schedule),
 }
 
-/// Like [`Work`], with schedules that have later faults.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum AnyWork<'a> {
-    Released(Work<'a>),
-    Full(&'a FullSchedule),
-}
-
 /// The job of a process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Job {
@@ -141,7 +125,6 @@ pub(super) struct Job {
 pub(super) enum Play {
     Seed { piece: String, seed: u64 },
     Schedule,
-    FullSchedule,
 }
 
 /// A message of the process to its runner.

@@ -60,7 +60,6 @@ pub mod sweep;
 pub use self::build::Build;
 pub use self::child::child;
 pub use self::end::{End, Failure, Kind, Signature};
-pub(crate) use self::job::AnyWork;
 pub use self::job::{Piece, Work};
 pub use self::seeds::Seeds;
 pub use self::sweep::{Plan, Sweep};
@@ -177,16 +176,11 @@ impl Runner {
     /// If the process cannot be started, or does not call [`child()`]. A failed run is not an
     /// error.
     pub fn run(&self, work: &Work<'_>, wants: Wants<'_>) -> io::Result<FinishedRun> {
-        self.run_any(AnyWork::Released(*work), wants)
-    }
-
-    /// Like [`run`](Self::run).
-    pub(crate) fn run_any(&self, work: AnyWork<'_>, wants: Wants<'_>) -> io::Result<FinishedRun> {
         let _slot = self.slot();
         process::run(
             (&self.program, &self.arguments),
             (self.hang_limit, self.counts_cpu_time),
-            work,
+            *work,
             wants,
         )
     }

@@ -12,7 +12,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use super::end::{Crash, End};
-use super::job::{AnyWork, JOB, Job, MARK, Message, Panic, Play, Work};
+use super::job::{JOB, Job, MARK, Message, Panic, Play, Work};
 use super::{Build, FinishedRun, Wants};
 use crate::record::Outcome;
 
@@ -43,7 +43,7 @@ const KEEP_MEMORY: (&str, &str) = ("MIMALLOC_PURGE_DELAY", "-1");
 pub(super) fn run(
     (program, arguments): (&Path, &[String]),
     (limit, counts_cpu_time): (Duration, bool),
-    work: AnyWork<'_>,
+    work: Work<'_>,
     wants: Wants<'_>,
 ) -> io::Result<FinishedRun> {
     let started = Instant::now();
@@ -62,9 +62,8 @@ pub(super) fn run(
         unreachable!("all three streams are piped");
     };
     let schedule = match work {
-        AnyWork::Released(Work::Seed(..)) => None,
-        AnyWork::Full(schedule) => Some(serde_json::to_string(schedule)?),
-        AnyWork::Released(Work::Schedule(schedule)) => Some(serde_json::to_string(schedule)?),
+        Work::Seed(..) => None,
+        Work::Schedule(schedule) => Some(serde_json::to_string(schedule)?),
     };
 
     std::thread::scope(|scope| {
@@ -155,13 +154,10 @@ fn ticks(stat: &str, field: usize) -> Option<u64> {
     Some(next()? + next()?)
 }
 
-fn job(work: AnyWork<'_>, wants: Wants<'_>) -> Job {
+fn job(work: Work<'_>, wants: Wants<'_>) -> Job {
     let play = match work {
-        AnyWork::Released(Work::Seed(piece, seed)) => {
-            Play::Seed { piece: piece.name().to_owned(), seed }
-        }
-        AnyWork::Released(Work::Schedule(_)) => Play::Schedule,
-        AnyWork::Full(_) => Play::FullSchedule,
+        Work::Seed(piece, seed) => Play::Seed { piece: piece.name().to_owned(), seed },
+        Work::Schedule(_) => Play::Schedule,
     };
     Job {
         play,

@@ -20,7 +20,6 @@ use super::groups::{Case, Groups};
 use super::{End, Failure, FinishedRun, Kind, Piece, Runner, Seeds, Wants, Work, diverge, process};
 use crate::play::scenario::{Sut, run_command};
 use crate::record::coverage::{Coverage, Site};
-use crate::record::sites::LaterSite;
 use crate::record::{Outcome, UNDECIDED_ADVICE, Verdict};
 
 /// Maximum number of non-deterministic runs that a sweep investigates. Each investigation needs two
@@ -194,22 +193,14 @@ impl Sweep {
     /// The coverage sites of `system` that should have fired in a sweep of this size, but did not.
     #[must_use]
     pub fn missing(&self, system: Sut, plan: &Plan) -> Vec<Site> {
-        let mut missing = self.coverage.missing(self.seeds(plan));
-        missing.retain(|site| plan.systems(system).any(|system| system.reaches(*site)));
-        missing
-    }
-
-    /// Like [`missing`](Self::missing). The sites are due only in a scenario with all later faults.
-    pub(crate) fn missing_later(&self, system: Sut, plan: &Plan) -> Vec<LaterSite> {
         let has_all_faults = plan
             .pieces
             .iter()
             .any(|piece| matches!(piece, Piece::Scenario(it) if it.has_all_faults));
-        let is_due = |site: &LaterSite| {
-            has_all_faults && site.seeds() <= self.seeds(plan) && site.nodes_min() <= system.nodes()
-        };
-        let due = LaterSite::ALL.iter().copied().filter(is_due);
-        due.filter(|site| self.coverage.later(*site).fired == 0).collect()
+        let mut missing = self.coverage.missing(self.seeds(plan));
+        missing.retain(|site| has_all_faults || !site.needs_all_faults());
+        missing.retain(|site| plan.systems(system).any(|system| system.reaches(*site)));
+        missing
     }
 
     /// The `sometimes!` conditions that should have been true at least once in a sweep of this

@@ -10,6 +10,7 @@ use yakt::raft::NodeId;
 use yakt::raft::config::RaftOptions;
 
 use self::fault::ClusterInfo;
+pub(crate) use self::upgrade::{UPGRADE, draw_upgrade, is_upgrade};
 use super::{Cut, Fault, Planned, Schedule, Settings, Target};
 use crate::load::{Clients, Demand};
 use crate::record::steps::StepKind;
@@ -17,6 +18,7 @@ use crate::world::rng::{SeededRng, spread};
 
 mod fault;
 mod sequences;
+mod upgrade;
 
 /// Largest number of faults in a run.
 const FAULTS_MAX: usize = 80;
@@ -84,6 +86,12 @@ const SIZES: [NodeId; 9] = [1, 2, 3, 3, 3, 4, 6, 7, 9];
 /// With `Theme::is_varied`, one in this many eligible faults is delayed until a node takes a
 /// certain step, such as granting a vote.
 const AT_STEP_EVERY: u32 = 3;
+
+/// One run in this many has slow storage.
+const SLOW_STORAGE_EVERY: u32 = 4;
+
+/// One run in this many has a non-voter.
+const NON_VOTER_EVERY: u32 = 5;
 
 /// A kind of run: its duration, and the faults that it may have.
 #[derive(Clone, Copy, Debug)]
@@ -265,7 +273,40 @@ impl Theme {
         };
         settings.founder_only = rng.random_bool(0.5) && !faults.iter().any(moves);
         settings.buggify = seed;
-        Schedule { scenario: self.name.to_owned(), seed, settings, faults, clients }
+        Schedule { scenario: self.name.to_owned(), seed, settings, faults, clients, upgrade: None }
+    }
+
+    /// Adds the conditions that last while the faults of `schedule` occur: slow storage, and a
+    /// non-voter. A scenario calls this after it has thinned out the result of [`Self::draw`].
+    pub(crate) fn add_conditions(&self, schedule: &mut Schedule) {
+        let mut rng = SeededRng::new(schedule.seed ^ 0x1a7e_2fa0_1750_0000);
+        let nodes = schedule.settings.nodes;
+        // The last fault may be a finale, which needs a calm cluster.
+        let end = schedule.faults.iter().rev().nth(1).map_or(0, |planned| planned.at);
+        if self.families.contains(&Family::Slow)
+            && (self.all_on || rng.random_range(0..SLOW_STORAGE_EVERY) == 0)
+        {
+            let length = rng.random_range(2_000..8_000);
+            let fault = Fault::SlowStorage {
+                first: rng.random_range(1..=nodes),
+                count: rng.random_range(nodes.div_ceil(2)..=nodes),
+                latency: spread(&mut rng, 60, 1_000),
+                length,
+                kill: rng.random_bool(0.7).then(|| rng.random_range(0..length / 2)),
+            };
+            schedule.faults.push(Planned { at: rng.random_range(0..=end), fault });
+        }
+        // A wrong clock must stay in the minority of the other voters.
+        let has_wrong_clock =
+            schedule.faults.iter().any(|it| matches!(it.fault, Fault::WrongClock { .. }));
+        if self.families.contains(&Family::Operator)
+            && nodes >= 3 + u64::from(has_wrong_clock)
+            && rng.random_ratio(1, NON_VOTER_EVERY)
+        {
+            let (at, node) = (rng.random_range(0..=end / 2), rng.random_range(1..=nodes));
+            let fault = Fault::NonVoter { node, length: rng.random_range(0..=end - at) };
+            schedule.faults.push(Planned { at, fault });
+        }
     }
 }
 

@@ -1,4 +1,5 @@
 use super::*;
+use crate::faults::Step;
 use crate::metadata::SYSTEM;
 use crate::record::hosts::NODES;
 
@@ -94,4 +95,48 @@ fn faults_are_drawn_for_the_nodes_that_exist() {
         }
     }
     assert!(largest > NODES, "no fault for the nodes of large clusters");
+}
+
+fn drawn(scenario: &str) -> Schedule {
+    crate::play::find(SYSTEM, scenario).unwrap().draw(7).unwrap()
+}
+
+fn parsed(schedule: &impl serde::Serialize) -> serde_json::Result<Schedule> {
+    Schedule::parse(&serde_json::to_string(schedule).unwrap())
+}
+
+#[test]
+fn a_file_keeps_every_fault_in_the_order_of_time() {
+    for schedule in ["standard", "kafka", "takeover"].map(drawn) {
+        assert!(schedule.faults.is_sorted_by_key(|planned| planned.at));
+        assert_eq!(parsed(&schedule).unwrap(), schedule);
+    }
+}
+
+#[test]
+fn a_second_list_of_faults_is_refused_with_the_command_that_converts_it() {
+    let mut file = serde_json::json!(drawn("swarm"));
+    file["later_faults"] = serde_json::json!([{"at": 5000, "fault": "restore"}]);
+    let refusal = parsed(&file).unwrap_err().to_string();
+    assert!(refusal.contains("jq '.faults += [.later_faults[]"), "{refusal}");
+}
+
+#[test]
+fn a_restore_inside_another_fault_is_refused() {
+    let steps = vec![Step::Nodes(Fault::Meanwhile(Box::new(Fault::RestoreBackup)))];
+    let of_upgrade = Schedule { upgrade: Some(steps.clone()), ..drawn("swarm") };
+    let mut of_fault = drawn("swarm");
+    of_fault.add(0, steps);
+    for schedule in [of_upgrade, of_fault] {
+        assert!(parsed(&schedule).unwrap_err().to_string().contains("cannot be a step"));
+    }
+}
+
+#[test]
+fn an_upgrade_has_the_steps_of_its_file_and_otherwise_those_of_its_seed() {
+    let schedule = drawn(UPGRADE);
+    assert!(schedule.upgrade.iter().flatten().any(|step| matches!(step, Step::Activate { .. })));
+    assert_eq!(parsed(&Schedule { upgrade: None, ..schedule.clone() }).unwrap(), schedule);
+    let without_steps = Schedule { upgrade: Some(Vec::new()), ..schedule };
+    assert_eq!(parsed(&without_steps).unwrap(), without_steps);
 }

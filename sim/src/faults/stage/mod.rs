@@ -16,7 +16,6 @@ use yakt::raft::config::RaftOptions;
 use yakt::recovery::Backup;
 use yakt::sync::Mutex;
 
-use super::later::FullSchedule;
 use super::operator::Operator;
 use super::{Schedule, Settings, Target};
 use crate::cluster::Cluster;
@@ -105,17 +104,8 @@ pub async fn play(
     cluster: &Cluster,
     schedule: Schedule,
 ) -> Result<(Workload, Attendants), Violation> {
-    play_full(service, cluster, schedule.into()).await
-}
-
-/// Like [`play`].
-pub(crate) async fn play_full(
-    service: &'static dyn Clients,
-    cluster: &Cluster,
-    schedule: FullSchedule,
-) -> Result<(Workload, Attendants), Violation> {
-    let Schedule { settings, faults, clients, .. } = schedule.released;
-    let upgrades = schedule.upgrade.is_some();
+    let Schedule { settings, faults, clients, upgrade: steps, .. } = schedule;
+    let upgrades = steps.is_some();
     for id in 1..=cluster.size() {
         cluster.install(id, upgrades);
         cluster.world().disk(&host(id)).set_latency(micros(settings.disk_micros));
@@ -149,9 +139,8 @@ pub(crate) async fn play_full(
         spawn(stage.clone().watch_time()),
     ];
     let workload = Workload::play(service, cluster, clients);
-    let starting = stage.clone().start_faults(begun, faults, schedule.later_faults);
-    let starting = spawn(starting);
-    let upgrading = schedule.upgrade.map(|steps| (0, spawn(stage.clone().take_steps(steps))));
+    let starting = spawn(stage.clone().start_faults(begun, faults));
+    let upgrading = steps.map(|steps| (0, spawn(stage.clone().take_steps(steps))));
     stage.sleep_until_over().await?;
     stage.mend();
     let mut playing = starting.await.expect("no host runs this task, so no fault ends it");

@@ -10,9 +10,8 @@ use yakt::raft::NodeId;
 
 use super::Stage;
 use crate::cluster::Cluster;
-use crate::faults::later::Replacement;
 use crate::faults::operator::upgrade_request;
-use crate::faults::{Fault, Schedule, Target};
+use crate::faults::{Fault, Replacement, Schedule, Target};
 use crate::load::client::Client;
 use crate::record::Violation;
 use crate::record::hosts::http;

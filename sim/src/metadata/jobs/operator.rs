@@ -13,7 +13,7 @@ use yakt::raft::NodeId;
 use super::Brokers;
 use super::requests::{Draw, Kind};
 use crate::cluster::service::Pinned;
-use crate::faults::later::FullSchedule;
+use crate::faults::Schedule;
 use crate::load::Session;
 use crate::load::client::Client;
 use crate::load::operation::Operation;
@@ -58,24 +58,23 @@ enum Action {
 
 /// Adds the clients to the schedule of an odd seed. Jobs would disturb the orders of events that
 /// the other runs set up.
-pub(in crate::metadata) fn extend(schedule: &mut FullSchedule) {
-    if !schedule.released.seed.is_multiple_of(2) {
+pub(in crate::metadata) fn extend(schedule: &mut Schedule) {
+    if !schedule.seed.is_multiple_of(2) {
         add_clients(schedule, 0x10b5_0000_0000_0000, KINDS, (200, 1_200));
     }
 }
 
 /// Adds the clients that steer healing.
-pub(in crate::metadata) fn extend_for_healing(schedule: &mut FullSchedule) {
+pub(in crate::metadata) fn extend_for_healing(schedule: &mut Schedule) {
     add_clients(schedule, 0x4ea1_0000_0000_0000, HEALING_KINDS, (700, 3_000));
 }
 
 fn add_clients<const N: usize>(
-    schedule: &mut FullSchedule,
+    schedule: &mut Schedule,
     salt: u64,
     kinds: [(Kind, u32); N],
     (pause_min, pause_max): (u64, u64),
 ) {
-    let schedule = &mut schedule.released;
     let rng = &mut SeededRng::new(schedule.seed ^ salt);
     let kinds = kinds.map(|(kind, weight)| (kind, weight << rng.random_range(0..2)));
     for (pause, kills) in [(spread(rng, pause_min, pause_max), false), (KILL_PAUSE_MILLIS, true)] {

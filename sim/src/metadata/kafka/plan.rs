@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::configs::{ISR_MIN, RETENTION, UNCLEAN};
 use super::site::BROKERS;
-use crate::faults::later::{FullSchedule, Step};
+use crate::faults::{Schedule, Step};
 use crate::load::Demand;
 use crate::load::operation::{LEADER, Operation};
 use crate::metadata::actor::Actor;
@@ -189,7 +189,7 @@ pub(super) fn start_millis(actors: &[Actor]) -> u64 {
 }
 
 /// Adds the topics that belong to no story, and their changes.
-pub(in crate::metadata) fn add_topics(schedule: &mut FullSchedule, actors: &[Actor]) {
+pub(in crate::metadata) fn add_topics(schedule: &mut Schedule, actors: &[Actor]) {
     let (rng, end) = &mut schedule.planner(0x5702_1e50);
     schedule.add(start_millis(actors), (0..TOPICS).map(|topic| draw_topic(rng, topic)).collect());
     for _ in 0..*end / 4_000 {
@@ -198,11 +198,10 @@ pub(in crate::metadata) fn add_topics(schedule: &mut FullSchedule, actors: &[Act
 }
 
 /// In one run of four, a node has a wrong address for some sessions, and gets the lead.
-pub(in crate::metadata) fn add_wrong_address(schedule: &mut FullSchedule) {
+pub(in crate::metadata) fn add_wrong_address(schedule: &mut Schedule) {
     let (rng, end) = &mut schedule.planner(0x5702_1e5a);
     if rng.random_ratio(1, 4) {
-        let (at, node) =
-            (rng.random_range(0..*end), rng.random_range(1..=schedule.released.settings.nodes));
+        let (at, node) = (rng.random_range(0..*end), rng.random_range(1..=schedule.settings.nodes));
         let transfer = crate::faults::Fault::Transfer { to: crate::faults::Target::Node(node) };
         schedule.add(
             at,
@@ -215,7 +214,7 @@ pub(in crate::metadata) fn add_wrong_address(schedule: &mut FullSchedule) {
 }
 
 /// Adds topics that fill the disks, and faults that last until healing has acted.
-pub(in crate::metadata) fn add_disks(schedule: &mut FullSchedule) {
+pub(in crate::metadata) fn add_disks(schedule: &mut Schedule) {
     let (rng, end) = &mut schedule.planner(0x5702_1e5b);
     let heavy = HEAVY_TOPICS.map(|topic| {
         let factor = pick(rng, &[1, 2, 2, 2, 3]);
@@ -238,7 +237,7 @@ pub(in crate::metadata) fn add_disks(schedule: &mut FullSchedule) {
     }
 }
 
-pub(in crate::metadata) fn add_levels(schedule: &mut FullSchedule) {
+pub(in crate::metadata) fn add_levels(schedule: &mut Schedule) {
     schedule.upgrade.get_or_insert_default().push(Action::RaiseLevels.into());
 }
 

@@ -11,8 +11,7 @@ use super::plan::{
 };
 use super::security::session_millis;
 use super::site::BROKERS;
-use crate::faults::later::{FullSchedule, LaterFault, LaterPlanned, Step};
-use crate::faults::{self, Loss, Target};
+use crate::faults::{self, Loss, Planned, Schedule, Step, Target};
 use crate::metadata::actor::Actor;
 use crate::world::rng::SeededRng;
 
@@ -22,7 +21,7 @@ const RESTORE_EVERY: u32 = 2;
 /// The time between the beginnings of two stories, in milliseconds.
 const STORY_MILLIS: std::ops::Range<u64> = 5_000..10_000;
 
-pub(in crate::metadata) fn add(schedule: &mut FullSchedule, actors: &[Actor]) {
+pub(in crate::metadata) fn add(schedule: &mut Schedule, actors: &[Actor]) {
     let (rng, end) = &mut schedule.planner(0x5702_1e51);
     let has = |actor| actors.contains(&actor);
     let mut loss = (has(Actor::Rescuer) && rng.random_ratio(1, RESTORE_EVERY))
@@ -31,18 +30,18 @@ pub(in crate::metadata) fn add(schedule: &mut FullSchedule, actors: &[Actor]) {
     while at + STORY_MILLIS.start < *end {
         let rescue = loss.take_if(|due| *due < at + STORY_MILLIS.start).map(|_| {
             if rng.random_ratio(2, 3) {
-                LaterFault::Restore
+                faults::Fault::RestoreBackup
             } else {
-                LaterFault::Import { without: Vec::new() }
+                faults::Fault::Import { without: Vec::new() }
             }
         });
-        if rescue.as_ref().is_some_and(|it| *it != LaterFault::Restore) && rng.random() {
+        if rescue.as_ref().is_some_and(|it| *it != faults::Fault::RestoreBackup) && rng.random() {
             (at, topic) = (left_out(schedule, rng, at, topic), topic + 1);
             continue;
         }
         let story = match rng.random_range(0..10) {
-            _ if rescue == Some(LaterFault::Restore) => backup(rng, topic),
-            0 | 1 => missed_move(rng, topic, schedule.released.settings.nodes),
+            _ if rescue == Some(faults::Fault::RestoreBackup) => backup(rng, topic),
+            0 | 1 => missed_move(rng, topic, schedule.settings.nodes),
             // Version 2 and Kafka's controller accept these configs.
             2 | 3 if !has(Actor::Upgrader) && !has(Actor::Controllers) => {
                 misread_configs(rng, topic)
@@ -54,7 +53,7 @@ pub(in crate::metadata) fn add(schedule: &mut FullSchedule, actors: &[Actor]) {
         };
         schedule.add(at, story);
         (at, topic) = (at + rng.random_range(STORY_MILLIS), topic + 1);
-        schedule.later_faults.extend(rescue.map(|fault| LaterPlanned { at, fault }));
+        schedule.faults.extend(rescue.map(|fault| Planned { at, fault }));
     }
 }
 
@@ -66,7 +65,7 @@ pub(super) fn filled(topic: u32, brokers: &[i32], isr_min: &str, unclean: &str) 
 
 /// An import leaves out the only broker with the newest metadata, and both sides get messages. Then
 /// the operator imports again, or gives that metadata up. Returns the time of the story's end.
-fn left_out(schedule: &mut FullSchedule, rng: &mut SeededRng, at: u64, topic: u32) -> u64 {
+fn left_out(schedule: &mut Schedule, rng: &mut SeededRng, at: u64, topic: u32) -> u64 {
     let (brokers, lost) = (shuffled(rng), at + rng.random_range(2_000..6_000));
     let (ahead, imports_again) = (pick(rng, &brokers[..2]), rng.random_ratio(2, 3));
     let others: Vec<_> = brokers.iter().copied().filter(|id| *id != ahead).collect();
@@ -74,14 +73,14 @@ fn left_out(schedule: &mut FullSchedule, rng: &mut SeededRng, at: u64, topic: u3
     steps.extend(others.iter().map(|id| begin(*id, Fault::Pause)));
     steps.extend([Step::Wait(600), configure(Some(topic), RETENTION, "999999999")]);
     schedule.add(at, steps);
-    let import = |at, without| LaterPlanned { at, fault: LaterFault::Import { without } };
-    schedule.later_faults.push(import(lost, vec![ahead]));
+    let import = |at, without| Planned { at, fault: faults::Fault::Import { without } };
+    schedule.faults.push(import(lost, vec![ahead]));
     let question = Action::CanStop { broker: others[0] };
     schedule.add(
         lost + 1,
         vec![Step::Wait(rng.random_range(1_000..4_500)), produce(topic), question.into()],
     );
-    schedule.later_faults.extend(imports_again.then(|| import(lost + 6_000, Vec::new())));
+    schedule.faults.extend(imports_again.then(|| import(lost + 6_000, Vec::new())));
     let refused = if imports_again { others } else { vec![ahead] };
     schedule.add(
         lost + 7_000,

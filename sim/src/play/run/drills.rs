@@ -19,8 +19,8 @@ use crate::check::members::Order::{Promotion, Removal, Transfer};
 use crate::check::members::violation;
 use crate::load::client::PATIENCE;
 use crate::record::Violation;
+use crate::record::coverage::Site;
 use crate::record::request::{Answer, Request};
-use crate::record::sites::LaterSite;
 use crate::world::env::SimEnv;
 
 /// Time for the last messages of an election or an admission.
@@ -48,7 +48,7 @@ impl Run {
         let is_closed = answer.is_some_and(|it| {
             matches!(it.status.as_u16(), 401..=404) && it.body["code"] != "unknown_member"
         });
-        self.cluster.watch().coverage().reach_later(LaterSite::Drill, !is_closed);
+        self.cluster.watch().coverage().reach(Site::Drill, !is_closed);
         if CLOSED_DRILL.excuses(is_closed) {
             return Ok(());
         }

@@ -4,8 +4,8 @@ use super::{Run, send_until};
 use crate::check::exemptions::NO_SURVIVOR;
 use crate::load::client::Client;
 use crate::record::Violation;
+use crate::record::coverage::Site;
 use crate::record::request::Answer;
-use crate::record::sites::LaterSite;
 
 impl Run {
     /// Counts the kind of the loss, and rescues the cluster.
@@ -17,7 +17,7 @@ impl Run {
         })?;
         loss.count();
         NO_SURVIVOR.excuses(!is_rescued);
-        self.cluster.watch().coverage().reach_later(LaterSite::Rescue, is_rescued);
+        self.cluster.watch().coverage().reach(Site::Rescue, is_rescued);
         Ok(())
     }
 

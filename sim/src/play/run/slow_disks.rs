@@ -7,8 +7,8 @@ use yakt::raft::NodeId;
 
 use super::Run;
 use crate::record::Violation;
+use crate::record::coverage::Site;
 use crate::record::hosts::host;
-use crate::record::sites::LaterSite;
 
 /// The promised time from a leader's death to the first commit of its successor.
 const ELECTION_LIMIT: Duration = Duration::from_secs(10);
@@ -50,7 +50,7 @@ impl Run {
             found.ok_or_else(|| format!("on slow disks, no node has succeeded node {leader}"))
         };
         cluster.wait_for(limit, has_committed).await?;
-        cluster.watch().coverage().reach_later(LaterSite::SlowSuccession, true);
+        cluster.watch().coverage().reach(Site::SlowSuccession, true);
         Ok(leader)
     }
 

@@ -15,8 +15,7 @@ use super::super::plan::{
 use super::super::site::Moment;
 use super::super::stories::filled;
 use crate::faults::draw::Theme;
-use crate::faults::later::{FullSchedule, Step};
-use crate::faults::{self, Cut, Loss, Schedule, Target};
+use crate::faults::{self, Cut, Loss, Schedule, Step, Target};
 use crate::load::operation::{LEADER, Operation};
 use crate::load::{Clients, Demand};
 
@@ -106,7 +105,7 @@ impl From<Action> for Step {
     }
 }
 
-/// Generates the released part of the schedule. Heartbeats cause most of a run's cost, and
+/// Generates the schedule of the nodes. Heartbeats cause most of a run's cost, and
 /// a takeover begins only while all nodes run. So it has fewer heartbeats and faults.
 pub(in crate::metadata) fn schedule(theme: Theme, service: &dyn Clients, seed: u64) -> Schedule {
     let rng = &mut SeededRng::new(seed);
@@ -131,7 +130,7 @@ pub(in crate::metadata) fn draw_writer(rng: &mut SeededRng, demand: &Demand<'_>)
 }
 
 /// Adds the work of Kafka's administrators.
-pub(in crate::metadata) fn add_objects(schedule: &mut FullSchedule) {
+pub(in crate::metadata) fn add_objects(schedule: &mut Schedule) {
     use Object::{Acl, Controller, GroupConfig, Password, Quota, Token, User};
     let (rng, end) = &mut schedule.planner(0x7a4e_0fe3);
     for _ in 0..*end / 5_000 {
@@ -155,7 +154,7 @@ pub(in crate::metadata) fn add_objects(schedule: &mut FullSchedule) {
     }
 }
 
-pub(in crate::metadata) fn add_round_trip(schedule: &mut FullSchedule) {
+pub(in crate::metadata) fn add_round_trip(schedule: &mut Schedule) {
     let (rng, end) = &mut schedule.planner(0x7a4e_0fe4);
     let (ids, back) =
         (shuffled(rng), if rng.random_ratio(1, 4) { Action::Export } else { Action::HandBack });
@@ -186,9 +185,8 @@ pub(in crate::metadata) fn add_round_trip(schedule: &mut FullSchedule) {
     schedule.add(START_MILLIS + rng.random_range(2_000..*end / 3), steps);
 }
 
-pub(in crate::metadata) fn add_switches(schedule: &mut FullSchedule) {
-    let ((ref mut rng, end), nodes) =
-        (schedule.planner(0x7a4e_0fe2), schedule.released.settings.nodes);
+pub(in crate::metadata) fn add_switches(schedule: &mut Schedule) {
+    let ((ref mut rng, end), nodes) = (schedule.planner(0x7a4e_0fe2), schedule.settings.nodes);
     let mut add = |at, steps| schedule.add(at, steps);
     for _ in 0..end / spread(rng, 3_000, 30_000) {
         let any = Victims::Replica(draw_replica(rng));

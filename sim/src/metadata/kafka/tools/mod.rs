@@ -11,7 +11,6 @@
 //! | `access` | ACLs, quotas, SCRAM users, delegation tokens, SASL and envelopes |
 //! | `puppets` | those of brokers and controllers that have no process |
 //! | `drills` | several that try one rule |
-//! | `released` | those in the schedules of release 0.3.0 |
 //! | `http` | HTTP in Kafka mode |
 
 use std::collections::BTreeMap;
@@ -20,6 +19,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
+use serde::Deserialize;
 use serde_json::json;
 use yakt::kraft::kafka::protocol::quorum::{DescribeClusterRequest, EnvelopeRequest};
 use yakt::kraft::kafka::protocol::{APIS, Request, code, controllers, encode_request, quorum};
@@ -45,7 +45,6 @@ mod draw;
 mod drills;
 mod http;
 mod puppets;
-mod released;
 
 /// The kinds that operators send beside one of each request, and how many of them.
 #[rustfmt::skip]
@@ -96,6 +95,13 @@ pub(in crate::metadata) fn draw(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec
     vec![plan(&of_operators), plan(&of_operators), plan(&of_operators), plan(OF_PUPPETS)]
 }
 
+/// An operation whose details the run decides.
+#[derive(Deserialize)]
+struct Drawn {
+    /// The kind of request, and the seed of its details.
+    tool: (String, u64),
+}
+
 /// One client.
 pub(in crate::metadata) struct Tool {
     site: Arc<Site>,
@@ -122,13 +128,8 @@ impl Session for Tool {
             };
             return Box::pin(async move { drop(link.send(&addr, &stored.bytes()).await) });
         }
-        let (key, value) = operation.request.iter().next().expect("an operation has a request");
-        if let Some(frame) = released::frame(key, value) {
-            return Box::pin(async move { drop(self.link.send(&addr, &frame).await) });
-        }
-        // The other operations of release 0.3.0 have only a seed.
-        let kind = value[0].as_str().unwrap_or(if key == "secure" { "CreateAcls" } else { key });
-        Box::pin(self.act(operation.node, kind, value[1].as_u64().unwrap_or(operation.pause)))
+        let Drawn { tool: (kind, number) } = operation.request();
+        Box::pin(async move { self.act(operation.node, &kind, number).await })
     }
 }
 
