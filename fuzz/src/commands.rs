@@ -38,7 +38,8 @@ const FEW: u8 = 8;
 /// When the metadata differs from the model, or breaks an invariant.
 pub fn run(data: &[u8]) {
     // A spare byte at the end selects the previous version of the machine.
-    let mut pair = if data.len() % STEP_BYTES == 1 { Pair::at_version(2) } else { Pair::default() };
+    let mut pair =
+        if data.len() % STEP_BYTES == 1 { Pair::of_previous_release() } else { Pair::default() };
     for bytes in data.as_chunks::<STEP_BYTES>().0.iter().take(STEPS_MAX) {
         pair.step(&step(*bytes));
     }

@@ -241,19 +241,21 @@ fn a_node_warns_only_while_its_disk_is_nearly_full() {
     });
 }
 
-/// The founder of a cluster of 0.2.0 returns with the new program. It has applied no command, so it
-/// asks whether it must still activate a version. No entry reaches it until it is removed.
+/// The founder of a service's cluster at the first version returns with a new program. It has
+/// applied no command, so it asks whether it must still activate a version. No entry reaches it
+/// until it is removed.
 #[test]
 fn a_founder_that_waits_for_entries_learns_of_its_removal() {
     simulate(1, || async {
         let world = World::new(WorldConfig::default());
+        let service = yakt_sim::play::find(SYSTEM, "app").unwrap().system();
         let start = |id, is_previous| {
             let mut options = NodeOptions::new(id, format!("n{id}:5010"), http(id), "/data");
             options.ensemble = if id == 1 { vec![] } else { vec!["n1:5010".to_owned()] };
             options.newest_version = bool::then_some(is_previous, Version::FIRST);
             world.start(&host(id), move |env| async move {
                 let listener = env.listen(&http(id)).await.unwrap();
-                let node = SYSTEM.node(env, options);
+                let node = service.node(env, options);
                 let formed = async {
                     let voters = || node.status().nodes.iter().filter(|it| it.voter).count();
                     while !(id == 1 && is_previous && voters() == 3 && node.is_ready()) {
@@ -278,8 +280,8 @@ fn a_founder_that_waits_for_entries_learns_of_its_removal() {
         let _others = [start(2, true), start(3, true)];
         assert_eq!(start(1, true).await.unwrap(), "Ok(())");
         world.kill("n1");
-        let written = ask(SYSTEM.write(&"t".repeat(240))).await.unwrap().unwrap();
-        assert_eq!(written.status, StatusCode::CREATED);
+        let written = ask(service.write(&"t".repeat(240))).await.unwrap().unwrap();
+        assert_eq!(written.status, StatusCode::OK);
         for other in ["n2", "n3"] {
             world.net().drop_larger(other, "n1", 200);
         }

@@ -55,7 +55,7 @@ proptest! {
 
     #[test]
     fn kafka_mode_behaves_like_the_model(is_old in prop::bool::weighted(0.25), steps in kafka_steps()) {
-        let mut pair = if is_old { Pair::at_version(2) } else { Pair::default() };
+        let mut pair = if is_old { Pair::of_previous_release() } else { Pair::default() };
         for step in &steps {
             pair.step(step);
         }

@@ -5,9 +5,6 @@ use yakt::raft::NodeId;
 
 use super::Cluster;
 
-/// Part of the message with which a leader refuses a program of format 4.
-const UNSUPPORTED: &str = "but this program supports";
-
 impl Cluster {
     /// Chooses the program for the next starts of node `id`.
     pub(crate) fn install(&self, id: NodeId, is_previous: bool) {
@@ -27,9 +24,5 @@ impl Cluster {
 
 /// Whether a program has stopped because it does not support the active version.
 pub(super) fn is_outdated(result: &Result<(), RunError>) -> bool {
-    match result {
-        Err(RunError::Incompatible(yakt::raft::Incompatible::Version(_))) => true,
-        Err(RunError::Refused(reason)) => reason.contains(UNSUPPORTED),
-        _ => false,
-    }
+    matches!(result, Err(RunError::Incompatible(yakt::raft::Incompatible::Version(_))))
 }

@@ -23,7 +23,7 @@ pub(super) enum Actor {
     Tools,
     /// An operator who loses all nodes, and restores a backup or imports the brokers' folders.
     Rescuer,
-    /// The nodes begin with machine version 2, and an operator raises the levels after their upgrade.
+    /// The nodes begin with the previous release. An operator raises the levels after the upgrade.
     Upgrader,
     /// Kafka's own controllers, with their clients. The nodes begin as their shadow.
     Controllers,

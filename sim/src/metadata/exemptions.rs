@@ -45,7 +45,7 @@ table! {
     FORMER_REPLICA = excuse("messages", "Kafka's controller elects a former replica from the ELR",
         "it keeps a replica there that a move has deleted; the nodes do not");
     UNCLEAN = excuse("messages", "an allowed unclean election",
-        "from version 4, only for the messages of replicas that could not be asked");
+        "only for the messages of replicas that could not be asked");
     UNANSWERED = excuse("messages", "a fault keeps a replica from answering before an election",
         "the wait is bounded; the command must admit its guess");
     CONTRADICTED = excuse("messages", "the winner has the writes of a later leader",

@@ -32,6 +32,9 @@ use crate::record::request::Request;
 use crate::world::env::SimEnv;
 use crate::world::rng::SeededRng;
 
+/// The newest versions of the previous release. A node serves no earlier ones.
+const PREVIOUS_VERSION: Version = Version::new(6, 4);
+
 /// The duration of a steady load, in milliseconds.
 const STEADY_MILLIS: u64 = 120_000;
 
@@ -133,10 +136,9 @@ impl Service for MetadataService {
         true
     }
 
-    /// This program, limited to the versions of release 0.2.0, or of the first one with Kafka mode.
+    /// This program, limited to the versions of the previous release.
     fn previous_node(&self, env: SimEnv, mut options: NodeOptions) -> Arc<dyn Server> {
-        options.newest_version =
-            Some(if self.has(Actor::Brokers) { Version::new(5, 2) } else { Version::FIRST });
+        options.newest_version = Some(PREVIOUS_VERSION);
         self.node(env, options)
     }
 

@@ -29,7 +29,7 @@ pub(crate) type Metadata = Replicated<State>;
 pub(crate) struct Pair {
     pub(crate) state: Metadata,
     pub(crate) model: Model,
-    /// A state that is built only from the released records, while they describe all of it.
+    /// A state that is built only from the plain records, while they describe all of it.
     follower: State,
     /// The state before `log`.
     first: Metadata,
@@ -39,9 +39,9 @@ pub(crate) struct Pair {
 }
 
 impl Pair {
-    /// A pair whose machine begins with this version.
-    pub(crate) fn at_version(version: u32) -> Self {
-        let mut pair = Self { state: Metadata::at_version(version), ..Self::default() };
+    /// A pair whose machine begins with the version of the previous release.
+    pub(crate) fn of_previous_release() -> Self {
+        let mut pair = Self { state: Metadata::at_version(4), ..Self::default() };
         pair.begin_log();
         pair
     }
@@ -49,7 +49,7 @@ impl Pair {
     fn begin_log(&mut self) {
         (self.first, self.log, self.seen) = (self.state.clone(), vec![], vec![]);
         self.model.now = self.state.last_stamp().micros();
-        self.model.activate(self.state.active_version().machine);
+        self.model.version = self.state.active_version().machine;
         self.follower.upgrade_to(self.state.last_stamp(), self.model.version);
     }
 
@@ -78,7 +78,7 @@ impl Pair {
         assert_eq!(coded.as_ref(), Ok(&proposal));
         let before = self.state.clone();
         let applied = self.state.apply(&proposal).unwrap();
-        self.model.activate(self.state.active_version().machine);
+        self.model.version = self.state.active_version().machine;
         let expected = self.model.apply(command, &placed(command, &self.state));
         assert_eq!(self.model.misplaced, None, "{command:?}");
         assert_eq!(self.model.broken_promise, None, "{command:?}");

@@ -404,9 +404,7 @@ async fn check_death(fleet: &Fleet) -> Checked {
         let none = || format!("broker {id} is silent, and not fenced");
         (!fenced.is_empty()).then_some(fenced).ok_or_else(none)
     };
-    let is_counted =
-        fleet.cluster.latest_state().is_some_and(|it| it.active_version().machine >= 3);
-    let is_restless = is_counted && world.draw().is_multiple_of(2);
+    let is_restless = world.draw().is_multiple_of(2);
     let fenced = if is_restless {
         under_short_terms(fleet, is_fenced).await?
     } else {

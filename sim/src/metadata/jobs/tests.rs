@@ -40,7 +40,6 @@ fn topic() -> ConfigResource {
 /// replicas 1 and 2, and need both. An operator has given broker 1 a rate.
 fn draining() -> Model {
     let mut model = Model::default();
-    model.activate(3);
     let brokers = (1..=3_u32).map(|id| {
         Change::RegisterBroker(RegisterBroker {
             uuid: Uuid::from_u128(id.into()),

@@ -42,10 +42,8 @@ pub(in crate::metadata) fn add(schedule: &mut Schedule, actors: &[Actor]) {
         let story = match rng.random_range(0..10) {
             _ if rescue == Some(faults::Fault::RestoreBackup) => backup(rng, topic),
             0 | 1 => missed_move(rng, topic, schedule.settings.nodes),
-            // Version 2 and Kafka's controller accept these configs.
-            2 | 3 if !has(Actor::Upgrader) && !has(Actor::Controllers) => {
-                misread_configs(rng, topic)
-            }
+            // Kafka's controller accepts these configs.
+            2 | 3 if !has(Actor::Controllers) => misread_configs(rng, topic),
             4 => silent_broker(rng, topic),
             5 => longer_log(rng, topic, session_millis(actors).into()),
             6 => moved_folders(rng, topic),

@@ -151,7 +151,7 @@ impl Model {
         let record = self.write(broker.record(), broker.fetched());
         if let Some(last) = &last {
             self.note_loss(last, &broker);
-            if self.is_revised() && self.kafka.is_none() {
+            if self.kafka.is_none() {
                 self.broker_returned(id);
             }
             self.distrust(id, self.has_other_disks(last, &broker), is_clean);
@@ -187,7 +187,7 @@ impl Model {
     fn register_again(&mut self, known: &Broker, change: &RegisterBroker) -> Answer {
         let Broker { host, port, protocol, rack, session, .. } = self.new_broker(change);
         let amended = Broker { host, port, protocol, rack, session, ..known.clone() };
-        if self.is_revised() && amended != *known {
+        if amended != *known {
             self.check_session(change)?;
             if (known.status == "FENCED" || self.kafka.is_none())
                 && self.has_other_disks(known, &amended)
@@ -209,7 +209,7 @@ impl Model {
         let is_taken = others.flat_map(|other| &other.log_dirs).any(|dir| dirs.contains(dir));
         let repeats = dirs.iter().enumerate().any(|(n, dir)| dirs[..n].contains(dir));
         let lacks_levels =
-            self.guards_kafka() && !session.features.contains_key("metadata.version");
+            self.kafka.is_some() && !session.features.contains_key("metadata.version");
         if lacks_levels
             || dirs.is_empty()
             || dirs.iter().any(|dir| dir.as_u128() < 100)
@@ -280,11 +280,7 @@ impl Model {
         let protocol = change.security_protocol.as_ref();
         broker.protocol = text(protocol.map(ToString::to_string), broker.protocol);
         if let Some(status) = change.status {
-            broker.shuts_down &= if self.is_revised() {
-                matches!(status, BrokerStatus::Fenced | BrokerStatus::Unfenced)
-            } else {
-                broker.status == status.to_string()
-            };
+            broker.shuts_down &= matches!(status, BrokerStatus::Fenced | BrokerStatus::Unfenced);
             broker.expired = false;
             broker.status = status.to_string();
         }
@@ -300,14 +296,14 @@ impl Model {
 
     pub(super) fn fence(&mut self, session: Incarnation) -> Answer {
         let broker = self.session(session)?.clone();
-        let shuts_down = broker.shuts_down && self.is_revised();
+        let shuts_down = broker.shuts_down;
         let is_due = broker.status != "FENCED";
         Ok(self.set_status(broker, is_due.then_some(("FENCED", shuts_down))))
     }
 
     pub(super) fn unfence(&mut self, session: Incarnation) -> Answer {
         let broker = self.session(session)?.clone();
-        let shuts_down = broker.shuts_down && self.is_revised();
+        let shuts_down = broker.shuts_down;
         let next = (if shuts_down { "UNFENCED" } else { "ALIVE" }, shuts_down);
         let is_due = broker.status == "FENCED";
         Ok(self.set_status(broker, is_due.then_some(next)))

@@ -69,7 +69,7 @@ impl Model {
     }
 
     pub(super) fn note_loss(&mut self, before: &Broker, next: &Broker) {
-        if self.is_guarded() && next.lacks_directory_of(before) {
+        if next.lacks_directory_of(before) {
             self.losses.retain(|id| *id != next.id);
             self.losses.push(next.id);
         }
@@ -78,16 +78,15 @@ impl Model {
     /// Whether a replica in an unknown directory may be gone. A new directory may replace one that has
     /// failed before.
     pub(super) fn has_other_disks(&self, before: &Broker, next: &Broker) -> bool {
-        self.is_guarded()
-            && match &self.kafka {
-                Some(kafka)
-                    if before.status == "CLOSED" && before.registered_at < kafka.first_offset =>
-                {
-                    false
-                }
-                Some(_) => next.lacks_directory_of(before) || before.lacks_directory_of(next),
-                None => next.lacks_directory_of(before),
+        match &self.kafka {
+            Some(kafka)
+                if before.status == "CLOSED" && before.registered_at < kafka.first_offset =>
+            {
+                false
             }
+            Some(_) => next.lacks_directory_of(before) || before.lacks_directory_of(next),
+            None => next.lacks_directory_of(before),
+        }
     }
 
     /// Withdraws the trust in the replicas that broker `id` may have returned without messages.
@@ -153,7 +152,7 @@ impl Model {
             next.directories.insert(id, named.directory);
             if !self.is_online(&next, id) {
                 self.leave_isr(at, next, id);
-            } else if self.is_guarded() && !self.is_online(before, id) && next.replicas.len() > 1 {
+            } else if !self.is_online(before, id) && next.replicas.len() > 1 {
                 self.mark(&next, id, true);
                 self.note_empty(at, next, id);
             } else {

@@ -78,7 +78,7 @@ impl Model {
     }
 
     /// Whether the controller may hold an unclean election by itself.
-    pub(crate) fn elects_uncleanly(&self, topic: Uuid, id: PartitionId) -> bool {
+    pub(super) fn elects_uncleanly(&self, topic: Uuid, id: PartitionId) -> bool {
         let found = self.partition(topic, id).map(|at| &self.partitions[at]);
         found.is_ok_and(|it| {
             it.leader.is_none()

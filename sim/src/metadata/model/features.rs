@@ -45,19 +45,15 @@ impl Model {
         if self.kafka.is_none() {
             return FEATURES.iter().map(|it| (it.name, it.level_min, it.level_max)).collect();
         }
-        let mut all = vec![
+        vec![
+            (ELR, 1, 1),
             ("group.version", 1, 1),
             (KRAFT, 1, 1),
+            (METADATA, 21, 33),
+            ("share.version", 1, 2),
             ("streams.version", 1, 1),
             ("transaction.version", 1, 2),
-        ];
-        if self.is_guarded() {
-            all.extend([(ELR, 1, 1), (METADATA, 21, 33), ("share.version", 1, 2)]);
-        } else {
-            all.extend([(METADATA, 25, 29), ("share.version", 1, 1)]);
-        }
-        all.sort_unstable();
-        all
+        ]
     }
 
     pub(crate) fn feature_level(&self, name: &str) -> u16 {
@@ -88,7 +84,7 @@ impl Model {
         }
         let present = self.feature_level(name);
         let is_lossy = name == METADATA
-            && !(self.is_revised() && self.is_unused())
+            && !self.is_unused()
             && (self.kafka.is_none() || LASTING.iter().any(|it| level < *it && *it <= present));
         if level < present && (!change.allow_downgrade || is_lossy) {
             return Err("lossy_downgrade");

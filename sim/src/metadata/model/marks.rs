@@ -4,9 +4,6 @@
 use super::Model;
 use super::partitions::Partition;
 
-/// The first version of the machine that marks replicas, and compares logs.
-const COMPARED_SINCE: u32 = 4;
-
 /// The place that a replica had when its directory was lost, while no other one has led.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FormerPlace {
@@ -16,12 +13,8 @@ pub(super) enum FormerPlace {
 }
 
 impl Model {
-    fn marks_replicas(&self) -> bool {
-        (COMPARED_SINCE..).contains(&self.version)
-    }
-
-    pub(crate) fn compares_logs(&self) -> bool {
-        self.kafka.is_some() && self.marks_replicas()
+    pub(crate) const fn compares_logs(&self) -> bool {
+        self.kafka.is_some()
     }
 
     pub(super) fn former_place(&self, it: &Partition, id: u32) -> Option<FormerPlace> {
@@ -38,23 +31,9 @@ impl Model {
             None if it.last_leader == Some(id) => FormerPlace::LastLeader,
             _ => FormerPlace::Behind,
         };
-        if self.marks_replicas() && it.replicas.contains(&id) && it.replicas.len() > 1 {
+        if it.replicas.contains(&id) && it.replicas.len() > 1 {
             let known = self.marks.entry((it.key(), id)).or_insert(place);
             *known = place.max(*known);
-        }
-    }
-
-    /// Converts the marks of whole brokers, which the `former` version has kept.
-    pub(super) fn convert_marks(&mut self, former: u32) {
-        if former >= COMPARED_SINCE || !self.marks_replicas() {
-            return;
-        }
-        for it in &self.partitions {
-            let is_behind = |id: &&u32| {
-                it.replicas.contains(id) && !it.isr.contains(id) && !it.elr.contains(id)
-            };
-            let behind = self.losses.iter().filter(is_behind);
-            self.marks.extend(behind.map(|id| ((it.key(), *id), FormerPlace::Behind)));
         }
     }
 
@@ -79,10 +58,8 @@ impl Model {
     ) -> Option<u32> {
         ids.min_by_key(|id| {
             let loss = self.losses.iter().position(|other| other == id);
-            let is_harmed = !self.marks_replicas()
-                || self.former_place(it, *id).is_some()
-                || !self.is_online(it, *id);
-            (is_harmed.then_some(loss), self.marks_replicas() && it.adding.contains(id))
+            let is_harmed = self.former_place(it, *id).is_some() || !self.is_online(it, *id);
+            (is_harmed.then_some(loss), it.adding.contains(id))
         })
     }
 }

@@ -5,6 +5,7 @@ use yakt::metadata::{ConfigResource, Uuid};
 
 use super::Model;
 use super::partitions::Partition;
+use super::spelling::meaning;
 
 const MINIMUM: &str = "min.insync.replicas";
 
@@ -36,7 +37,7 @@ impl Model {
             let brokers = [(*leader).try_into().ok(), None].map(ConfigResource::Broker);
             let stored =
                 topic.iter().chain(&brokers).find_map(|owner| self.value(owner, MINIMUM))?;
-            self.meaning(MINIMUM, stored).trim().parse().ok()
+            meaning(MINIMUM, stored).trim().parse().ok()
         };
         leaders.iter().filter_map(at).max().unwrap_or(1)
     }

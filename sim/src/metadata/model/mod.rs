@@ -49,16 +49,6 @@ pub(crate) type Answer = Result<Option<Value>, &'static str>;
 const RETENTION: u64 = 600_000_000;
 const CLOCK_MAX: u64 = (1 << 32) * 1_000_000 - (1 << 40);
 
-/// The first version of the machine with the revised rules for brokers, placement, moves and
-/// features.
-const REVISED_SINCE: u32 = 2;
-
-/// The first version of the machine that treats configs as Kafka does.
-const KAFKA_CONFIGS_SINCE: u32 = 2;
-
-/// The first version of the machine with the rules of Kafka 4.4, and those for lost directories.
-const GUARDED_SINCE: u32 = 3;
-
 pub(crate) const NO_OP: LogRecord = LogRecord::NoOp(NoOpRecord {});
 
 /// The way by which a change has come.
@@ -79,7 +69,7 @@ pub(crate) struct Command {
     pub(crate) content: Proposed,
 }
 
-/// The released command in `content`, if it has one.
+/// The plain command in `content`, if it has one.
 pub(crate) const fn change_in(content: &Proposed) -> Option<&Change> {
     match content {
         Proposed::Plain(change) | Proposed::Kafka(KafkaChange::Trusted(change)) => Some(change),
@@ -101,7 +91,7 @@ pub(crate) const fn job_change_in(content: &Proposed) -> Option<&JobChange> {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Model {
-    /// The active version of the machine.
+    /// The active version of the machine. The model knows the rules from version 4 on.
     pub(crate) version: u32,
     pub(crate) now: u64,
     /// The offset of the next record.
@@ -227,31 +217,6 @@ impl Model {
                 Ok(None)
             }
         }
-    }
-
-    /// Follows the active version of the machine.
-    pub(crate) fn activate(&mut self, version: u32) {
-        let was_separating = self.separates_users();
-        let former = std::mem::replace(&mut self.version, version);
-        if former < GUARDED_SINCE {
-            self.await_brokers();
-        }
-        self.convert_marks(former);
-        if !was_separating {
-            self.doubt_users();
-        }
-    }
-
-    pub(crate) fn is_guarded(&self) -> bool {
-        (GUARDED_SINCE..).contains(&self.version)
-    }
-
-    fn is_revised(&self) -> bool {
-        (REVISED_SINCE..).contains(&self.version)
-    }
-
-    fn has_kafka_configs(&self) -> bool {
-        (KAFKA_CONFIGS_SINCE..).contains(&self.version)
     }
 
     /// Writes a record, and returns it. Kafka's brokers get it as `fetched`.

@@ -141,7 +141,7 @@ impl Model {
 
     fn add(&mut self, mut partition: Partition) -> Value {
         // A restore skips at least 1,000 epochs, and a partition that is added later uses none of them.
-        if self.version >= 4 && self.kafka.is_some() {
+        if self.kafka.is_some() {
             let first = self.partitions.iter().find(|it| it.key() == (partition.topic, 0));
             partition.leader_epoch =
                 first.map(|it| it.leader_epoch).filter(|it| *it >= 1_000).unwrap_or(0);
@@ -306,7 +306,7 @@ impl Model {
             })
         };
         let is_gone = |id: &u32| !next.isr.contains(id) && !self.is_online(&next, *id);
-        if !change.isr.iter().all(is_eligible) || (self.is_guarded() && isr.iter().any(is_gone)) {
+        if !change.isr.iter().all(is_eligible) || isr.iter().any(is_gone) {
             return Err("ineligible_replica");
         }
         next.isr = next.replicas.iter().copied().filter(|id| isr.contains(id)).collect();
@@ -333,7 +333,6 @@ impl Model {
             }
             self.allow_move(next.origin().len(), target.len())?;
             next.aim(target);
-            next.origin.take_if(|_| !self.is_revised());
             self.settle_on_good_disks(&mut next);
         } else {
             if !next.moves() {
@@ -344,9 +343,7 @@ impl Model {
             next.origin = None;
             next.isr.retain(|id| next.replicas.contains(id));
             if next.isr.is_empty() {
-                if self.version >= 4
-                    && self.partitions[at].isr.iter().any(|id| next.removing.contains(id))
-                {
+                if self.partitions[at].isr.iter().any(|id| next.removing.contains(id)) {
                     return Err("invalid_assignment");
                 }
                 let first = self.least_harmed(&next, next.replicas.iter().copied());
@@ -377,8 +374,7 @@ impl Model {
     /// Whether no replica of the target could win a clean election, because of failed directories.
     fn is_stranded(&self, it: &Partition) -> bool {
         let may_win = |id: &u32| it.isr.contains(id) || (it.isr.is_empty() && it.elr.contains(id));
-        self.is_guarded()
-            && it.target().into_iter().filter(may_win).all(|id| !self.is_online(it, id))
+        it.target().into_iter().filter(may_win).all(|id| !self.is_online(it, id))
     }
 
     /// Forgets the partitions of a deleted topic.

@@ -60,7 +60,7 @@ impl Model {
             self.check_replicas(list, &leaders).map_err(|rule| format!("{list:?}: {rule}"))?;
             leaders.push(list[0]);
         }
-        if self.is_revised() && is_new { self.check_successors(lists) } else { Ok(()) }
+        if is_new { self.check_successors(lists) } else { Ok(()) }
     }
 
     /// `leaders` has the first replica of each earlier partition of the topic.
@@ -72,10 +72,6 @@ impl Model {
         }
         if !list.first().is_some_and(|id| self.is_active(*id)) {
             return Err("the first replica must be active");
-        }
-        if !self.is_revised() {
-            let is_ordered = list.is_sorted_by_key(|id| !self.is_active(*id));
-            return is_ordered.then_some(()).ok_or("active replicas must come first");
         }
         let leads = |id: u32| leaders.iter().filter(|leader| **leader == id).count();
         if self.usable().any(|it| it.is_active() && leads(it.id) < leads(list[0])) {

@@ -9,6 +9,7 @@ use yakt::metadata::{
     Incarnation, RegisterProducer, ResourceName, Uuid,
 };
 
+use super::spelling::meaning;
 use super::{Answer, Model, NO_OP, Route, envelope};
 
 const BLOCK: u64 = 1_000;
@@ -211,15 +212,8 @@ impl Model {
         definition: &ConfigDefinition,
         operation: &ConfigOperation,
     ) -> Result<Option<String>, &'static str> {
-        let present = if self.has_kafka_configs() {
-            self.in_force(resource, definition).0
-        } else {
-            self.value(resource, definition.name).or(definition.default.map(str::to_owned))
-        };
-        if self.has_kafka_configs()
-            && *operation != ConfigOperation::Delete
-            && !has_effect(resource, definition.name)
-        {
+        let present = self.in_force(resource, definition).0;
+        if *operation != ConfigOperation::Delete && !has_effect(resource, definition.name) {
             return Err("invalid_config");
         }
         edited(present, matches!(definition.value_type, ConfigType::List(_)), operation)
@@ -249,8 +243,7 @@ impl Model {
             ConfigResource::Broker(None) => ("CLUSTER_DEFAULT", None),
         };
         let value = |resource: &ConfigResource, name: &str| {
-            let is_ignored = name == "delete.topic.enable" && !self.has_kafka_configs();
-            self.value(resource, name).filter(|_| has_effect(resource, name) && !is_ignored)
+            self.value(resource, name).filter(|_| has_effect(resource, name))
         };
         let inherited = inherited.and_then(|name| value(&ConfigResource::Broker(None), name));
         match (value(resource, definition.name), inherited) {
@@ -274,7 +267,7 @@ impl Model {
     ) -> Result<Value, &'static str> {
         match resource {
             ConfigResource::Topic(name) => self.topic(name.as_str()).ok_or("unknown_topic")?,
-            ConfigResource::Broker(Some(id)) if !(self.is_guarded() && self.is_voter(id.get())) => {
+            ConfigResource::Broker(Some(id)) if !self.is_voter(id.get()) => {
                 self.broker(&(*id).into()).ok_or("unknown_broker")?
             }
             ConfigResource::Broker(_) => Value::Null,
@@ -284,11 +277,7 @@ impl Model {
             let mut config = json!({"name": definition.name, "value": value, "source": source});
             let in_file = match resource {
                 ConfigResource::Topic(_) => definition.broker_name,
-                ConfigResource::Broker(Some(id))
-                    if self.is_guarded() && self.is_voter(id.get()) =>
-                {
-                    None
-                }
+                ConfigResource::Broker(Some(id)) if self.is_voter(id.get()) => None,
                 ConfigResource::Broker(_) => Some(definition.name),
             };
             if self.kafka.is_some()
@@ -331,7 +320,7 @@ impl Model {
     /// So Kafka mode resets them first.
     pub(super) fn drop_configs(&mut self, topic: &str) {
         if let Ok(name) = topic.parse()
-            && self.guards_kafka()
+            && self.kafka.is_some()
         {
             let resource = ConfigResource::Topic(name);
             for name in self.names_set(&resource) {
@@ -347,7 +336,7 @@ impl Model {
     /// The value of a numeric config, which is 1 by default.
     pub(crate) fn number(&self, name: &str) -> u32 {
         let value = self.value(&ConfigResource::Broker(None), name).or_else(|| self.fallback(name));
-        value.and_then(|value| self.meaning(name, value).parse().ok()).unwrap_or(1)
+        value.and_then(|value| meaning(name, value).parse().ok()).unwrap_or(1)
     }
 
     /// Whether a topic may have leaders that are not in sync.
@@ -361,12 +350,11 @@ impl Model {
         let name = name.and_then(|known| known.1.parse().ok());
         let own = name.and_then(|name| self.value(&ConfigResource::Topic(name), config));
         own.or_else(|| self.value(&ConfigResource::Broker(None), config))
-            .map(|it| self.meaning(config, it))
+            .map(|it| meaning(config, it))
     }
 
     pub(crate) fn forbids_deletion(&self) -> bool {
         let enabled = self.value(&ConfigResource::Broker(None), "delete.topic.enable");
-        self.has_kafka_configs()
-            && enabled.is_some_and(|it| self.meaning("delete.topic.enable", it) == "false")
+        enabled.is_some_and(|it| meaning("delete.topic.enable", it) == "false")
     }
 }

@@ -20,12 +20,6 @@ use crate::metadata::model::{Model, change_in};
 use crate::record::exchanges::Exchange;
 use crate::record::request::Answer;
 
-/// The version of the machine with which the history begins.
-const VERSION: u32 = 3;
-
-/// The version from which a command that changes no value is routine.
-const FAIR_VERSION: u32 = 4;
-
 /// The actions that may write records without changing a value.
 const REWRITING: [&str; 3] = ["alter_configs", "update_broker", "update_features"];
 
@@ -151,7 +145,7 @@ pub(super) fn recovering_in(records: &[Value], model: &Model) -> BTreeSet<String
 /// Judges the entry of the command `last`.
 pub(super) fn check_entry(last: &Logged, earlier: &[Logged]) -> Checked {
     let Some(action) = action_of(&last.command.content) else { return Ok(()) };
-    let action = (last.version >= VERSION && !last.records.is_empty()).then_some(action);
+    let action = (!last.records.is_empty()).then_some(action);
     let found = last.entry.as_ref().map(|it| &it.action);
     same("the action in the history", &json!(found), &json!(action))?;
     let Some(entry) = &last.entry else { return Ok(()) };
@@ -181,7 +175,7 @@ pub(super) fn check_entry(last: &Logged, earlier: &[Logged]) -> Checked {
         &counts,
     )?;
     if REWRITING.contains(&&*entry.action) {
-        let is_idle = last.version >= FAIR_VERSION && entry.changes.is_empty() && partitions == 0;
+        let is_idle = entry.changes.is_empty() && partitions == 0;
         same("whether the entry is routine", &json!(entry.routine), &json!(is_idle))?;
     }
     let mut secrets =
@@ -274,10 +268,8 @@ impl Oracle {
         let entries: Vec<_> = all.by_ref().take(limit).collect();
         same("the history", &page["entries"], &json!(entries))?;
         same("next", &page["next"], &json!(all.next().and(entries.last()).map(|it| it.id)))?;
-        // A node that has not yet applied an upgrade sends no caller.
-        let is_upgraded = self.log.iter().any(|it| it.version < VERSION);
         let nameless =
             entries.iter().find(|it| it.caller.is_none() && REQUESTED.contains(&&*it.action));
-        nameless.filter(|_| !is_upgraded).map_or(Ok(()), |it| Err(format!("{it:?} has no caller")))
+        nameless.map_or(Ok(()), |it| Err(format!("{it:?} has no caller")))
     }
 }

@@ -137,10 +137,10 @@ pub(super) fn check_list(model: &Model, exchange: &Exchange, body: &Value) -> Ch
     let ids: Vec<_> = model.jobs.all.keys().filter(is_asked).collect();
     let found = items(&body["jobs"]).iter().map(|job| job["id"].clone()).collect();
     same("the ids of the jobs", &found, &json!(ids))?;
-    same("available", &body["available"], &json!(model.is_guarded()))?;
+    same("available", &body["available"], &json!(true))?;
     same("cordonedBrokers", &body["cordonedBrokers"], &json!(model.jobs.cordons))?;
     let healing = &model.jobs.healing;
-    same("healing", &body["healing"], &json!(model.has_healing().then_some(healing.is_on)))?;
+    same("healing", &body["healing"], &json!(healing.is_on))?;
     same(
         "maintenanceBrokers",
         &json!(items(&body["maintenanceBrokers"])),

@@ -111,7 +111,7 @@ pub(super) struct Logged {
 
 impl Logged {
     fn repeat(&self, model: &mut Model) {
-        model.activate(self.version);
+        model.version = self.version;
         drop(match &self.inheritance {
             Some(it) => model.inherit(&self.command, it),
             None => model.apply(&self.command, &self.placed),
@@ -187,7 +187,7 @@ impl Oracle {
     fn note(&mut self, nanos: u64, term: u64, command: Command, output: &Answer, state: &Metadata) {
         let (version, index) = (state.active_version().machine, self.index.unwrap_or_default());
         let placed = placed(&command, state);
-        self.model.activate(version);
+        self.model.version = version;
         let inheritance = self.inheritance(&command, output, state);
         let answer = match &inheritance {
             Some(it) => self.model.inherit(&command, it),

@@ -101,10 +101,10 @@ impl Oracle {
                     && !is_heard(id)
             };
             match model.live_brokers().iter().map(|it| &it["fields"]).find(is_unproven) {
-                Some(it) if model.is_guarded() => {
+                Some(it) => {
                     Err(format!("a yes counts on broker {}, which is silent", it["brokerId"]))
                 }
-                _ => Ok(()),
+                None => Ok(()),
             }
         }))
     }

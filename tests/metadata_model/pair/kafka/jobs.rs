@@ -36,7 +36,6 @@ impl Draw<'_> {
         let named =
             || if scope == JobScope::Racks { BTreeSet::new() } else { BTreeSet::clone(&brokers) };
         Some(Proposed::Kafka(KafkaChange::Job(match kind {
-            "healing" | "heal" if !self.model.has_healing() => return None,
             "healing" => JobChange::Heal(HealChange::Alter(HealSettings {
                 is_on: self.pick(&[None, Some(true), Some(true), Some(true), Some(false)]),
                 throttle: pace.throttle,

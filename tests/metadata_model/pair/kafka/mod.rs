@@ -198,9 +198,6 @@ impl Draw<'_> {
             rack_id: of(self.pick(&["", "", "far"])),
             session: Some(session),
         };
-        if self.model.version == 2 {
-            return KafkaChange::Trusted(Change::RegisterBroker(broker));
-        }
         KafkaChange::Register {
             broker,
             previous_epoch: self.pick(&[None, Some(of(1)), Some(broker_epoch), Some(broker_epoch)]),

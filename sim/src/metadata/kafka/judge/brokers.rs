@@ -77,7 +77,7 @@ fn registration(it: &BrokerRegistrationRequest, at: &Scene<'_>) -> Wish {
         rack_id: legal(it.rack.clone().unwrap_or_default(), INVALID)?,
         session: Some(Session { timeout, listeners, log_dirs, features, replaces: None }),
     };
-    let previous_epoch = legal(it.previous_epoch, 0).ok().filter(|_| at.model.is_guarded());
+    let previous_epoch = legal(it.previous_epoch, 0).ok();
     Ok(Proposed::Kafka(KafkaChange::Register { broker, previous_epoch }))
 }
 
@@ -252,11 +252,6 @@ impl Write for UnregisterBrokerRequest {
     }
 }
 
-/// A command that the machine has from version 3.
-pub(super) fn later(change: KafkaChange, at: &Scene<'_>) -> Wish {
-    require(at.model.is_guarded(), error::UNSUPPORTED_VERSION).and(Ok(Proposed::Kafka(change)))
-}
-
 impl Write for ControllerRegistrationRequest {
     fn wishes(&self, at: &Scene<'_>) -> Items<Wish> {
         whole(at.may(acl::CLUSTER_ACTION).and_then(|()| {
@@ -264,7 +259,7 @@ impl Write for ControllerRegistrationRequest {
             let fields = json!({
                 "id": self.id, "incarnation": self.incarnation, "listeners": listeners, "features": features,
             });
-            later(KafkaChange::RegisterController(legal(fields, INVALID)?), at)
+            Ok(Proposed::Kafka(KafkaChange::RegisterController(legal(fields, INVALID)?)))
         }))
     }
 
@@ -277,7 +272,7 @@ impl Write for UnregisterControllerRequest {
     fn wishes(&self, at: &Scene<'_>) -> Items<Wish> {
         let admitted = at.may(acl::ALTER).and(require(self.id != at.node, error::INVALID_REQUEST));
         let id = admitted.and(legal(self.id, error::CONTROLLER_ID_NOT_REGISTERED));
-        whole(id.and_then(|id| later(KafkaChange::UnregisterController(id), at)))
+        whole(id.map(|id| Proposed::Kafka(KafkaChange::UnregisterController(id))))
     }
 
     fn errors(answer: &Self::Response) -> Items<i16> {

@@ -54,7 +54,7 @@ pub(super) struct Step {
     pub(super) placed: Placed,
     /// The command's records for brokers, in the order of their offsets.
     pub(super) records: Vec<LogRecord>,
-    /// The epoch of these records, if they keep it.
+    /// The epoch of these records. `None` in a log that others have begun.
     pub(super) epoch: Option<i32>,
     pub(super) has_cause: Cell<bool>,
     /// The way and the caller that the history names.

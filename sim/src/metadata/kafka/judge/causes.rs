@@ -41,12 +41,10 @@ pub(super) fn needs_no_request(
                 it.text(&ConfigResource::Broker(None), "auto.leader.rebalance.enable") != "false"
                     || it.jobs.all.values().any(|job| job.state == "running")
             }),
-        Proposed::Plain(Change::ElectLeaders(it)) => it.partitions.iter().all(|(topic, id)| {
-            recent().any(|it| !it.compares_logs() && it.elects_uncleanly(*topic, *id))
-        }),
         Proposed::Plain(change) => !matches!(
             change,
-            Change::CreateTopic(_)
+            Change::ElectLeaders(_)
+                | Change::CreateTopic(_)
                 | Change::CreatePartitions(_)
                 | Change::UnfenceBroker(_)
                 | Change::BeginShutdown(_)
@@ -63,8 +61,7 @@ pub(super) fn needs_no_request(
         }
         Proposed::Kafka(change) => matches!(
             change,
-            K::Enable { .. }
-                | K::Found { .. }
+            K::Found { .. }
                 | K::Announce(_)
                 | K::Retire(_)
                 | K::SweepTokens { .. }

@@ -136,9 +136,9 @@ impl KafkaJudge {
         }
     }
 
-    /// Checks that the last record is a no-op, if the active version writes them.
+    /// Checks that the last record is a no-op.
     pub(super) fn check_idle(&self) -> Result<(), String> {
-        let last = self.steps.last().filter(|step| step.model.is_guarded());
+        let last = self.steps.last();
         case::ensure(
             last.is_none_or(|step| step.content == Proposed::Kafka(KafkaChange::Idle)),
             "a silent log gets no no-op",

@@ -222,19 +222,17 @@ impl Write for ElectLeadersRequest {
         by_name(outcome)
     }
 
-    /// The node chooses the winner. A request that began before the upgrade keeps its plain command.
+    /// The node chooses the winner.
     fn choices(
         wish: &Proposed,
         before: &Model,
         next: Option<&Step>,
-        case: &Case<'_>,
+        _: &Case<'_>,
     ) -> Vec<Proposed> {
-        let is_new = case.steps[case.first].model.compares_logs();
         match change_in(wish).and_then(|it| before.possible_choices(it)) {
             Some(mut all) => {
                 let logged = next.map(|it| it.content.clone());
                 all.extend(logged.filter(|it| election_behind(it).as_ref() == change_in(wish)));
-                all.extend((!is_new).then(|| wish.clone()));
                 all
             }
             None => vec![wish.clone()],

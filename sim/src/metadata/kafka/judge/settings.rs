@@ -98,7 +98,7 @@ fn edits(resources: &[EditedResource], is_whole: bool, at: &Scene<'_>) -> Items<
         let resource = owner(at, acl::ALTER_CONFIGS, it.kind, &it.name)?;
         let last: BTreeMap<_, _> = it.configs.iter().map(|edit| (&edit.name, edit)).collect();
         let changes = last.values().map(|edit| change(it.kind, edit)).collect::<Result<_, _>>()?;
-        Ok(Proposed::Kafka(if at.caller.is_forwarded && at.model.is_guarded() {
+        Ok(Proposed::Kafka(if at.caller.is_forwarded {
             KafkaChange::ForwardConfigs { resource, changes, is_whole }
         } else {
             KafkaChange::AlterConfigs { resource, changes, is_whole }
@@ -235,11 +235,7 @@ fn update(it: &FeatureUpdate) -> Result<UpdateFeature, i16> {
 
 impl Write for UpdateFeaturesRequest {
     fn wishes(&self, at: &Scene<'_>) -> Items<Wish> {
-        let mut last: BTreeMap<_, _> = self.updates.iter().map(|it| (&it.name, it)).collect();
-        // Kafka's tools turn this feature off in a downgrade, but version 2 does not know it.
-        last.retain(|name, it| {
-            at.model.is_guarded() || !name.starts_with("eligible.") || it.level != 0
-        });
+        let last: BTreeMap<_, _> = self.updates.iter().map(|it| (&it.name, it)).collect();
         let updates = at.may(acl::ALTER).and(last.into_values().map(update).collect());
         whole(updates.map(|all| Proposed::Kafka(KafkaChange::UpdateFeatures(all))))
     }

@@ -13,7 +13,6 @@ use yakt::kraft::kafka::protocol::tokens::{
 use yakt::metadata::{KafkaChange, TokenPeriod};
 
 use super::super::security::{ANONYMOUS, token_password};
-use super::brokers::later;
 use super::case::{Case, Checked, Scene, Step, ensure};
 use super::points::error;
 use super::writes::{Items, Wish, Write, legal, require, whole};
@@ -46,7 +45,7 @@ fn creation(it: &CreateDelegationTokenRequest, at: &Scene<'_>) -> Wish {
         "id": "", "owner": owner, "requester": requester, "renewers": renewers,
         "issuedMs": 0, "expiresMs": limited(at, RENEWAL, life_ms), "expiresMaxMs": life_ms,
     });
-    later(KafkaChange::CreateToken(legal(fields, error::INVALID_REQUEST)?), at)
+    Ok(Proposed::Kafka(KafkaChange::CreateToken(legal(fields, error::INVALID_REQUEST)?)))
 }
 
 impl Write for CreateDelegationTokenRequest {

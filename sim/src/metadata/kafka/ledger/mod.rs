@@ -43,8 +43,6 @@ pub(super) struct Ledger {
     pub(super) published: i64,
     /// Whether Kafka's controller has decided the present change.
     is_by_kafka: bool,
-    /// The first offset of machine version 3.
-    activation: Option<i64>,
     has_elr: bool,
     /// The partitions for which the last command of the nodes has held an unclean election.
     pub(super) elected: Vec<PartitionRecord>,
@@ -100,14 +98,8 @@ struct Occasion<'a> {
 }
 
 impl Ledger {
-    /// Whether the record at `offset` follows the rules of machine version 3.
-    pub(super) fn is_promised(&self, offset: i64) -> bool {
-        self.activation.is_some_and(|first| first <= offset)
-    }
-
     /// A command has led to `image`, which ends before the offset `end`.
-    pub(super) fn applied(&mut self, image: &Image, end: i64, version: u32) {
-        self.activation = (version >= 3).then(|| self.activation.unwrap_or(end));
+    pub(super) fn applied(&mut self, image: &Image, end: i64) {
         if std::mem::replace(&mut self.end, end) == end && !self.is_restored {
             return;
         }
@@ -137,7 +129,7 @@ impl Ledger {
                 account.damaged.clear();
                 continue;
             }
-            account.tolerate(record, self.has_elr, self.activation.is_some());
+            account.tolerate(record, self.has_elr);
             for (id, damage) in &mut account.damaged {
                 damage.may_lead |= self.is_by_kafka && epoch(id) >= Some(damage.offset);
             }
@@ -175,7 +167,7 @@ impl Ledger {
     /// Like [`applied`](Self::applied), for the records of Kafka's controller.
     pub(super) fn inherited(&mut self, image: &Image, end: i64) {
         self.is_by_kafka = true;
-        self.applied(image, end, 3);
+        self.applied(image, end);
         self.is_by_kafka = false;
     }
 
@@ -198,7 +190,7 @@ impl Ledger {
 
     /// All brokers are down after a restore. `log` finds a replica in a directory of a broker.
     pub(super) fn await_heirs(&mut self, log: impl Fn(Key, i32, Uuid) -> Option<Log>) {
-        for (key, account) in self.accounts.iter_mut().filter(|_| self.activation.is_some()) {
+        for (key, account) in &mut self.accounts {
             let PartitionRecord { replicas, directories, isr, .. } = &account.record;
             let members = replicas.iter().zip(directories).filter(|(id, _)| isr.contains(id));
             let heirs = members
@@ -232,7 +224,7 @@ impl Ledger {
             Ordering::Equal => Damage { may_lead: known.may_lead, ..new },
             Ordering::Greater => Damage { latest: self.end, ..*known },
         };
-        account.tolerate(&record, self.has_elr, self.activation.is_some());
+        account.tolerate(&record, self.has_elr);
     }
 
     /// A producer with `acks=all` was told that `entry` is at `offset`.
@@ -356,14 +348,14 @@ impl Ledger {
 }
 
 impl Account {
-    /// Notes the damaged replicas that the present rules would elect.
-    fn tolerate(&mut self, record: &PartitionRecord, has_elr: bool, knows_losses: bool) {
+    /// Notes the damaged replicas that the rules would elect.
+    fn tolerate(&mut self, record: &PartitionRecord, has_elr: bool) {
         for (id, damage) in &mut self.damaged {
             // A broker that was fenced before the feature began stays the last member of its ISR.
             let stays = record.leader < 0 && record.isr == [*id];
             damage.may_lead |= match damage.loss {
                 Loss::Unsynced => !has_elr || stays,
-                Loss::Directory => !knows_losses || record.replicas == [*id],
+                Loss::Directory => record.replicas == [*id],
             };
         }
     }

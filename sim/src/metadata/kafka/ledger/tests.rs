@@ -10,7 +10,6 @@ const MESSAGE: Entry = Entry { epoch: 0, value: 100 };
 struct History {
     ledger: Ledger,
     image: Image,
-    version: u32,
 }
 
 fn full() -> Log {
@@ -20,7 +19,7 @@ fn full() -> Log {
 }
 
 impl History {
-    fn new(version: u32, has_elr: bool, allows_unclean: bool) -> Self {
+    fn new(has_elr: bool, allows_unclean: bool) -> Self {
         let mut image = Image::default();
         image.features.extend(has_elr.then(|| ("eligible.leader.replicas.version".to_owned(), 1)));
         image
@@ -39,9 +38,9 @@ impl History {
         };
         image.partitions.insert((KEY.0, 0), record);
         let mut ledger = Ledger::default();
-        ledger.applied(&image, 1, version);
+        ledger.applied(&image, 1);
         ledger.acknowledged(KEY, 0, MESSAGE);
-        Self { ledger, image, version }
+        Self { ledger, image }
     }
 
     /// `broker` registers again, and a leader epoch begins with this ISR and ELR.
@@ -52,7 +51,7 @@ impl History {
         (record.isr, record.elr) = (isr.to_vec(), Some(elr.to_vec()));
         record.leader = isr.first().copied().unwrap_or(-1);
         record.leader_epoch += 1;
-        self.ledger.applied(&self.image, end, self.version);
+        self.ledger.applied(&self.image, end);
     }
 
     fn may_lead_with(&mut self, log: &Log) -> bool {
@@ -63,21 +62,16 @@ impl History {
 
 #[test]
 fn a_damaged_replica_leads_only_under_the_rules_that_cannot_prevent_it() {
-    for (version, has_elr, loss, is_excused) in [
-        (2, false, Loss::Directory, true),
-        (3, false, Loss::Directory, false),
-        (3, true, Loss::Directory, false),
-        (3, false, Loss::Unsynced, true),
-        (3, true, Loss::Unsynced, false),
+    for (has_elr, loss, is_excused) in [
+        (false, Loss::Directory, false),
+        (true, Loss::Directory, false),
+        (false, Loss::Unsynced, true),
+        (true, Loss::Unsynced, false),
     ] {
-        let mut history = History::new(version, has_elr, false);
+        let mut history = History::new(has_elr, false);
         history.ledger.damaged(KEY, 1, loss, &[]);
         history.returns(1, &[1], &[]);
-        assert_eq!(
-            history.may_lead_with(&Log::default()),
-            is_excused,
-            "{version} {has_elr} {loss:?}"
-        );
+        assert_eq!(history.may_lead_with(&Log::default()), is_excused, "{has_elr} {loss:?}");
     }
 }
 
@@ -86,7 +80,7 @@ fn a_new_directory_counts_as_filled_once_its_process_joins_the_isr() {
     for (isr, has_elr, is_excused) in
         [(&[2, 1][..], false, true), (&[2, 1], true, false), (&[2], false, false)]
     {
-        let mut history = History::new(3, has_elr, false);
+        let mut history = History::new(has_elr, false);
         history.ledger.damaged(KEY, 1, Loss::Directory, &[]);
         history.returns(1, &[2], &[]);
         history.returns(3, &[2], &[]);
@@ -104,7 +98,7 @@ fn the_last_known_leader_needs_its_directory_and_an_empty_elr() {
         (Loss::Unsynced, &[2], false),
         (Loss::Directory, &[], false),
     ] {
-        let mut history = History::new(3, true, false);
+        let mut history = History::new(true, false);
         history.ledger.damaged(KEY, 1, loss, &[]);
         history.returns(1, &[], elr);
         history.returns(1, &[1], &[]);
@@ -115,7 +109,7 @@ fn the_last_known_leader_needs_its_directory_and_an_empty_elr() {
 #[test]
 fn an_unregistered_replica_stays_eligible_until_it_returns() {
     for returns in [false, true] {
-        let mut history = History::new(3, true, false);
+        let mut history = History::new(true, false);
         history.ledger.damaged(KEY, 1, Loss::Unsynced, &[]);
         let unregistered = history.image.brokers.remove_entry(&2);
         history.returns(1, &[], &[2]);
@@ -130,7 +124,7 @@ fn only_kafka_may_elect_a_replica_that_a_move_has_deleted() {
     for (replicas, is_by_kafka, is_excused) in
         [(&[1][..], true, true), (&[1], false, false), (&[1, 2], true, false)]
     {
-        let mut history = History::new(4, true, false);
+        let mut history = History::new(true, false);
         history.ledger.is_by_kafka = is_by_kafka;
         for (replicas, isr, elr) in
             [(replicas, &[1][..], &[2][..]), (&[1, 2], &[], &[1, 2]), (&[1, 2], &[2], &[1])]
@@ -145,7 +139,7 @@ fn only_kafka_may_elect_a_replica_that_a_move_has_deleted() {
 #[test]
 fn an_unclean_election_must_be_allowed() {
     for is_allowed in [false, true] {
-        let mut history = History::new(3, false, is_allowed);
+        let mut history = History::new(false, is_allowed);
         history.returns(3, &[3], &[]);
         assert_eq!(history.may_lead_with(&Log::default()), is_allowed);
     }
@@ -153,7 +147,7 @@ fn an_unclean_election_must_be_allowed() {
 
 #[test]
 fn a_message_that_has_survived_an_unclean_election_must_stay() {
-    let mut history = History::new(3, false, true);
+    let mut history = History::new(false, true);
     history.returns(3, &[3], &[]);
     assert!(history.may_lead_with(&full()));
     assert!(history.ledger.check(KEY, &Log::default()).is_err());
@@ -162,9 +156,9 @@ fn a_message_that_has_survived_an_unclean_election_must_stay() {
 #[test]
 fn a_restore_keeps_the_messages_of_the_member_that_returns_last() {
     for ([first, last], is_excused) in [([2, 1], false), ([1, 2], true)] {
-        let mut history = History::new(3, false, true);
+        let mut history = History::new(false, true);
         history.ledger.restored();
-        history.ledger.applied(&history.image, 1, 3);
+        history.ledger.applied(&history.image, 1);
         history.ledger.await_heirs(|_, broker, _| (broker == 1).then(full));
         history.returns(first, &[last], &[]);
         history.returns(last, &[3], &[]);
@@ -174,7 +168,7 @@ fn a_restore_keeps_the_messages_of_the_member_that_returns_last() {
 
 #[test]
 fn only_the_stated_retention_deletes() {
-    let mut ledger = History::new(3, false, false).ledger;
+    let mut ledger = History::new(false, false).ledger;
     assert!(ledger.deleted(KEY, MESSAGE.value, MESSAGE.value).is_err());
     assert!(ledger.check(KEY, &Log::default()).is_err());
     assert_eq!(ledger.deleted(KEY, MESSAGE.value, MESSAGE.value + 1), Ok(()));
@@ -189,7 +183,7 @@ fn only_the_writes_of_a_later_leader_excuse_the_loss_of_a_rivals_message() {
         log
     };
     let (mut ledger, rival, empty) =
-        (History::new(4, true, true).ledger, log(MESSAGE), Log::default());
+        (History::new(true, true).ledger, log(MESSAGE), Log::default());
     assert!(ledger.compare(KEY, 9, (&empty, &rival), true).is_err());
     assert_eq!(ledger.compare(KEY, 9, (&empty, &empty), false), Ok(()));
     let later = log(Entry { epoch: 8, value: 99 });

@@ -29,8 +29,7 @@ impl Judges {
         let witnesses = self.answers.model().rescue.witnesses.iter();
         let disputed = witnesses.map(|(key, _)| (*key, self.ledger.split_of(*key))).collect();
         let disputed = std::mem::replace(&mut self.disputed, disputed);
-        let Some(image) = self.answers.image().filter(|_| self.answers.model().compares_logs())
-        else {
+        let Some(image) = self.answers.image() else {
             return Ok(());
         };
         let (choices, is_automatic) = match command {

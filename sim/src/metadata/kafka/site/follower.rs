@@ -23,8 +23,9 @@ impl Site {
         for batch in new.flat_map(|it| &it.batch) {
             for (offset, record) in (batch.offset..).zip(&batch.records).filter(|it| it.0 >= before)
             {
-                // Neither version 2 nor Kafka resets the configs of a removed topic.
-                if self.saw(offset, batch.epoch)? && !self.has_controllers() {
+                self.saw(offset, batch.epoch)?;
+                // Kafka does not reset the configs of a removed topic.
+                if !self.has_controllers() {
                     disk.configs.replay(record, &disk.image);
                 }
                 disk.image.replay(record.clone())?;
@@ -37,7 +38,7 @@ impl Site {
             if start.end > before
                 && !exemptions::KAFKAS_SNAPSHOT.excuses(!replica.leader.is_some_and(is_node))
             {
-                self.publish_snapshot(disk, before);
+                self.publish_snapshot(disk);
             } else {
                 self.audit(|ledger| disk.publish(false, ledger));
             }
@@ -46,15 +47,9 @@ impl Site {
         Ok(())
     }
 
-    /// Checks the epoch of an offset. Returns whether the offset follows the rules of version 3.
-    fn saw(&self, offset: i64, epoch: i32) -> Result<bool, String> {
-        self.with_judges(|it| {
-            if it.ledger.is_promised(offset) {
-                it.epochs.saw(offset, epoch).map(|()| true)
-            } else {
-                Ok(false)
-            }
-        })
+    /// Checks the epoch of an offset.
+    fn saw(&self, offset: i64, epoch: i32) -> Result<(), String> {
+        self.with_judges(|it| it.epochs.saw(offset, epoch))
     }
 
     /// The node at `addr` has offered a snapshot. A running broker must get records from a node that
@@ -65,10 +60,7 @@ impl Site {
             && !exemptions::EARLY_SNAPSHOT
                 .excuses(self.judged(|judge| judge.model().has_inherited()))
             && !yakt::buggify!("always: the archive of records is tiny");
-        if has_records
-            && disk.process.is_serving
-            && self.with_judges(|it| it.ledger.is_promised(disk.applied))
-        {
+        if has_records && disk.process.is_serving {
             self.report(format!(
                 "messages: the running broker {} gets a snapshot, in which it would miss a move",
                 disk.id
@@ -76,9 +68,9 @@ impl Site {
         }
     }
 
-    /// The broker has replaced its records before `offset` by the snapshot of a node. In a log that
+    /// The broker has replaced its records by the snapshot of a node. In a log that
     /// others have begun, the cluster asks for a restart only if a move may have ended since.
-    fn publish_snapshot(&self, disk: &mut Disk, offset: i64) {
+    fn publish_snapshot(&self, disk: &mut Disk) {
         let (is_named, has_inherited) = self.judged(|judge| {
             let mut named =
                 judge.latest().into_iter().flat_map(|(_, state)| state.brokers_to_restart());
@@ -93,7 +85,6 @@ impl Site {
         if is_running
             && is_harmed
             && !is_named
-            && self.with_judges(|it| it.ledger.is_promised(offset))
             && !exemptions::LOST_DEMAND
                 .excuses(has_inherited && missed.is_subset(missed_before_loss))
         {

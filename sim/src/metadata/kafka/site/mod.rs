@@ -146,7 +146,7 @@ impl BrokerJudge for Judges {
             self.healing.applied(self.answers.model(), &last.command.content, &self.disks)?;
         }
         if is_own {
-            self.ledger.applied(image, end, state.active_version().machine);
+            self.ledger.applied(image, end);
         } else if end > self.ledger.end {
             self.ledger.inherited(image, end);
         }

@@ -8,9 +8,6 @@ use yakt::metadata::{BrokerId, HealChange, HealSettings, JobGoal, JobPace, JobSc
 use super::super::Model;
 use super::{Accepted, Job, Rows, numbers, require};
 
-/// The first version of the machine with healing.
-const HEALING_SINCE: u32 = 4;
-
 /// A scope, and a broker unless the scope is that of racks.
 pub(crate) type Harm = (JobScope, Option<u32>);
 
@@ -72,10 +69,6 @@ impl Job {
 }
 
 impl Model {
-    pub(crate) fn has_healing(&self) -> bool {
-        (HEALING_SINCE..).contains(&self.version)
-    }
-
     fn harms_of(&self, goal: &JobGoal) -> Vec<Harm> {
         let scopes = [JobScope::DownBroker, JobScope::FailedDirectory, JobScope::FullDisk];
         let of_brokers =

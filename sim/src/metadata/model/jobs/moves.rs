@@ -169,7 +169,7 @@ impl Model {
             require(self.steerable().contains(&(id, at)))?;
             require(to.iter().all(|id| it.replicas.contains(id)))?;
             let shrinks = [it.origin(), it.target()].iter().all(|old| to.len() < old.len());
-            require(!(shrinks && self.version >= 4))?;
+            require(!shrinks)?;
             require(it.isr.iter().all(|id| to.contains(id) || it.origin().contains(id)))?;
         } else {
             let moves = |at: &usize| {

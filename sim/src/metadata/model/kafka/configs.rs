@@ -59,7 +59,7 @@ impl Model {
         let ConfigResource::Broker(Some(id)) = resource else { return false };
         let is_registered =
             self.kafka.as_ref().is_some_and(|it| it.controllers.contains_key(&id.get()));
-        self.is_guarded() && !self.is_live(id.get()) && (self.is_voter(id.get()) || is_registered)
+        !self.is_live(id.get()) && (self.is_voter(id.get()) || is_registered)
     }
 
     /// A broker that has left can still lose its configs.
@@ -69,7 +69,7 @@ impl Model {
         changes: &[ConfigChange],
     ) -> Result<(), &'static str> {
         let ConfigResource::Broker(Some(id)) = resource else { return Ok(()) };
-        let tidies = self.guards_kafka()
+        let tidies = self.kafka.is_some()
             && changes.iter().all(|it| it.operation == ConfigOperation::Delete)
             && changes.iter().any(|it| self.names_set(resource).contains(&it.name.to_string()));
         if tidies || self.is_controller(resource) {
@@ -92,10 +92,7 @@ impl Model {
         };
         // Brokers do not show these settings, so a tool cannot send them back.
         let is_kept = |name: &str| {
-            self.is_guarded()
-                && *resource == DEFAULTS
-                && CLUSTER_WIDE.contains(&name)
-                && !name.starts_with("unclean")
+            *resource == DEFAULTS && CLUSTER_WIDE.contains(&name) && !name.starts_with("unclean")
         };
         let mut others = self.names_set(resource);
         others.retain(|name| is_whole && !is_kept(name));
@@ -131,13 +128,10 @@ impl Model {
                     allows(it.value_type, value) && (!is_strict || has_effect(resource, &name))
                 }
                 (Some(_), None) => !is_strict,
-                (None, None) if route == Route::Http => {
-                    self.is_guarded() && self.value(resource, &name).is_some()
-                }
+                (None, None) if route == Route::Http => self.value(resource, &name).is_some(),
                 (None, _) => true,
             })?;
             require(match &value {
-                _ if !self.is_guarded() => true,
                 Some(value) => self.may_set(resource, &name, value, route),
                 None => self.may_delete(resource, &name, route),
             })?;
@@ -255,10 +249,8 @@ impl Model {
             && written(&SIZES[1]).is_some_and(|it| it.1.is_some())
             && total(after) < total(self)
             && is_in_file(SIZES[0]);
-        let is_unsure = self.is_guarded()
-            && route != Route::Forwarded
-            && !self.brokers.is_empty()
-            && (may_exceed || may_undercut);
+        let is_unsure =
+            route != Route::Forwarded && !self.brokers.is_empty() && (may_exceed || may_undercut);
         !(is_harmed(resource)
             || heirs.any(is_harmed)
             || is_unsure
@@ -365,11 +357,7 @@ impl Model {
     }
 
     fn suits_client(&self, name: &str, value: &str) -> bool {
-        let is_within = |min, max| {
-            value.parse().is_ok_and(|it: i64| {
-                if self.is_guarded() { (min..=max).contains(&it) } else { it > 0 }
-            })
-        };
+        let is_within = |min, max| value.parse().is_ok_and(|it: i64| (min..=max).contains(&it));
         match name {
             "consumer.session.timeout.ms" => {
                 is_within(45_000, self.setting("group.consumer.max.session.timeout.ms"))

@@ -8,6 +8,7 @@ use yakt::metadata::{
 };
 
 use super::super::Model;
+use super::super::spelling::meaning;
 
 /// The name of a config, and some legal and illegal values.
 pub(crate) type Sample = (&'static str, &'static [&'static str]);
@@ -137,7 +138,7 @@ impl Model {
         name: &str,
     ) -> Option<ConfigDefinition> {
         let of = resource.resource_type();
-        let later = || later(of).iter().find(|it| it.name == name && self.guards_kafka());
+        let later = || later(of).iter().find(|it| it.name == name && self.kafka.is_some());
         let mut found = *config_definition(of, name).or_else(later)?;
         let is_old = || {
             !self.has_level(22)
@@ -147,7 +148,7 @@ impl Model {
                     .all(|it| it.status == "CLOSED" || it.lacks("metadata.version", 26))
         };
         if let Integer { min, .. } = &mut found.value_type
-            && self.guards_kafka()
+            && self.kafka.is_some()
         {
             *min = match name {
                 "segment.bytes" if is_old() => 14,
@@ -162,7 +163,7 @@ impl Model {
     /// The known configs that a description of `resource` lists, by name.
     pub(crate) fn listed_definitions(&self, resource: &ConfigResource) -> Vec<ConfigDefinition> {
         let is_listed = |it: &&ConfigDefinition| match it.name {
-            _ if !self.guards_kafka() => false,
+            _ if self.kafka.is_none() => false,
             _ if self.value(resource, it.name).is_some() => true,
             "message.downconversion.enable" => !self.has_level(22),
             "max.decompressed.message.bytes" => self.has_level(32),
@@ -177,7 +178,7 @@ impl Model {
     /// The value in force of a config. Empty if there is none.
     pub(crate) fn text(&self, resource: &ConfigResource, name: &str) -> String {
         let value = self.definition(resource, name).and_then(|it| self.in_force(resource, &it).0);
-        self.meaning(name, value.unwrap_or_default())
+        meaning(name, value.unwrap_or_default())
     }
 
     /// The value in force of a numeric default of the cluster.

@@ -72,21 +72,10 @@ impl Model {
         self.kafka.as_mut().expect("Kafka mode is on")
     }
 
-    /// Whether Kafka mode has the rules of version 3.
-    pub(super) fn guards_kafka(&self) -> bool {
-        self.kafka.is_some() && self.is_guarded()
-    }
-
-    /// The epoch that a record gets in `term`. `None` if the active version does not keep it.
+    /// The epoch that a record gets in `term`. `None` in a log that others have begun.
     pub(crate) fn log_epoch(&self, term: u64) -> Option<i32> {
-        (term
-            + self
-                .kafka
-                .as_ref()
-                .filter(|_| self.is_guarded() && !self.has_inherited())?
-                .epoch_base)
-            .try_into()
-            .ok()
+        let kafka = self.kafka.as_ref().filter(|_| !self.has_inherited())?;
+        (term + kafka.epoch_base).try_into().ok()
     }
 
     /// The kind of each problem that `yakt health` must name, apart from harmful configs.
@@ -122,19 +111,6 @@ impl Model {
 
     pub(super) fn is_awaited(&self, id: u32) -> bool {
         self.is_live(id) && self.kafka.as_ref().is_some_and(|it| it.awaited.contains(&id))
-    }
-
-    /// The live brokers from before the last restore become awaited.
-    pub(super) fn await_brokers(&mut self) {
-        if self.is_guarded()
-            && let Some(kafka) = &mut self.kafka
-        {
-            let earlier = self
-                .brokers
-                .iter()
-                .filter(|it| it.status != "CLOSED" && it.registered_at < kafka.first_offset);
-            kafka.awaited = earlier.map(|it| it.id).collect();
-        }
     }
 
     pub(super) fn note_return(&mut self, broker: &Broker) {
@@ -248,7 +224,7 @@ impl Model {
         if self.kafka.is_some() {
             return Ok(None);
         }
-        let is_too_old = !self.has_level(if self.is_guarded() { 21 } else { 25 });
+        let is_too_old = !self.has_level(21);
         if (only_if_unused && !self.is_unused()) || is_too_old || self.has_obstacle() {
             return Err("kafka_mode_off");
         }
@@ -341,12 +317,11 @@ impl Model {
     /// commands may have used.
     pub(super) fn resume(&mut self) {
         self.pause_jobs();
-        if self.is_revised() {
-            self.records = self.records.max(self.now);
-        }
+        self.records = self.records.max(self.now);
         let Some(kafka) = &mut self.kafka else { return };
         kafka.first_offset = self.records;
-        self.await_brokers();
+        kafka.awaited =
+            self.brokers.iter().filter(|it| it.status != "CLOSED").map(|it| it.id).collect();
         let seconds = (self.now - self.last_change) / 1_000_000;
         let skipped = u32::try_from(1_000 + seconds).unwrap_or(u32::MAX).min(1 << 26);
         self.write_hidden(NO_OP);

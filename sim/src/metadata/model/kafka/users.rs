@@ -9,19 +9,10 @@ use yakt::metadata::{ScramKeys, ScramMechanism};
 use super::super::features::{Feature, KRAFT};
 use super::super::{Answer, Model, NO_OP};
 
-/// The first version that writes these records.
-const SEPARATED_SINCE: u32 = 4;
-
 impl Model {
-    pub(crate) const fn separates_users(&self) -> bool {
-        self.version >= SEPARATED_SINCE
-    }
-
-    /// After a takeover or an upgrade, the next no-op must repeat the users.
-    pub(crate) fn doubt_users(&mut self) {
-        if self.separates_users()
-            && let Some(kafka) = &mut self.kafka
-        {
+    /// After a takeover, the next no-op must repeat the users.
+    pub(super) fn doubt_users(&mut self) {
+        if let Some(kafka) = &mut self.kafka {
             kafka.repeats_users = kafka.security.users().next().is_some();
         }
     }
@@ -35,7 +26,7 @@ impl Model {
         let records = self.mode().security.alter_user(user, changes)?;
         let is_harmless =
             |it: &LogRecord| matches!(it, LogRecord::Scram(it) if used.contains(&it.mechanism));
-        if self.separates_users() && !records.iter().all(is_harmless) {
+        if !records.iter().all(is_harmless) {
             self.write_empty_transaction();
         }
         self.secure(|_, _| Ok(records))
