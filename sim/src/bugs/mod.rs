@@ -15,6 +15,9 @@
 //! the schedule named in the bug's catalogue entry. With `--schedules-first`, it begins with that
 //! schedule, and runs seeds only if the bug survives it.
 //!
+//! A schedule *drifts* if a change of the code alters its run, so that it no longer catches its bug.
+//! `--schedules-only` detects that. It runs no seeds, so it needs no fully optimised build.
+//!
 //! With `--together N`, one sweep first runs with `N` bugs on ([`together`]). The number of seeds
 //! until a bug is caught is then an upper bound.
 
@@ -41,7 +44,7 @@ mod together;
 
 use catalogue::Bug;
 use results::{Finding, Key, Results, Status, Trial};
-use scratch::Scratch;
+use scratch::{Profile, Scratch};
 
 /// The directory of the workspace's copy and of the results, relative to the workspace.
 const DIRECTORY: &str = "target/bugs";
@@ -78,6 +81,9 @@ pub(crate) struct Args {
     /// Runs no seeds for a bug that its schedule catches
     #[arg(long, conflicts_with = "together")]
     schedules_first: bool,
+    /// Only replays the schedule of each bug that has one, and fails if the bug survives it
+    #[arg(long, conflicts_with_all = ["together", "schedules_first", "limit", "bases", "time", "markdown"])]
+    schedules_only: bool,
     /// Starts nothing new after this time (90s, 30m, 2h); the next call continues
     #[arg(long, value_name = "TIME", value_parser = yakt_sim::cli::text::duration)]
     time: Option<Duration>,
@@ -120,7 +126,8 @@ fn try_run(args: &Args) -> Result<bool, Failure> {
         return Ok(true);
     }
     let directory = root.join(DIRECTORY);
-    let scratch = Scratch::new(&root, &directory.join("tree"))?;
+    let profile = if args.schedules_only { Profile::Dev } else { Profile::Sim };
+    let scratch = Scratch::new(&root, &directory.join("tree"), profile)?;
     let mut results = Results::open(&directory.join("results.json"), args.fresh)?;
     let deadline = args.time.map(|time| Instant::now() + time);
     let revision = revision(&root);
@@ -128,7 +135,11 @@ fn try_run(args: &Args) -> Result<bool, Failure> {
     let (results, revision) = (&mut results, revision.as_deref());
     let mut search = Search { args, scratch: &scratch, results, deadline, revision, built: false };
     let mut findings = Vec::new();
-    if args.together > 1 {
+    if args.schedules_only {
+        for bug in bugs {
+            findings.extend(search.check_schedule(bug)?);
+        }
+    } else if args.together > 1 {
         let table = root.join(TABLE);
         let table = fs::read_to_string(&table).map_err(|error| at(&table, &error))?;
         let size = usize::try_from(args.together)?;
@@ -175,6 +186,10 @@ fn chosen(args: &Args, mut bugs: Vec<Bug>) -> Result<Vec<Bug>, Failure> {
         return Err(format!("there is no bug {unknown}: see cargo sim bugs --list").into());
     }
     bugs.retain(|bug| args.names.is_empty() || args.names.contains(&bug.name));
+    let needs_schedules = args.schedules_only && !args.names.is_empty();
+    if let Some(bug) = bugs.iter().find(|bug| needs_schedules && bug.schedule.is_none()) {
+        return Err(format!("the bug {} has no schedule: omit --schedules-only", bug.name).into());
+    }
     Ok(bugs)
 }
 
@@ -236,6 +251,19 @@ impl Search<'_> {
             }
             _ => Ok(finding),
         }
+    }
+
+    /// Replays the schedule of `bug`, if it has one.
+    fn check_schedule(&mut self, bug: Bug) -> Result<Option<Finding>, Failure> {
+        let Some(schedule) = &bug.schedule else { return Ok(None) };
+        let replay = self.replay(&bug, schedule)?;
+        if replay.caught.is_none() {
+            print_error(format_args!(
+                "the schedule {schedule} no longer catches {}: see \"Repair a schedule\" in {TABLE}",
+                bug.name
+            ));
+        }
+        Ok(Some(Finding::new(bug, Vec::new(), 0).with_replay(replay)))
     }
 
     /// Replays `schedule` with `bug`.

@@ -39,8 +39,18 @@ const EVALUATION: &str = "sim/src/bugs";
 /// Maximum number of lines of a failed build that are shown.
 const TAIL_LINES: usize = 30;
 
+/// The profile of cargo in which the copy is built.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Profile {
+    /// That of `cargo sim-fast`, for many runs.
+    Sim,
+    /// That of `cargo sim`, for few runs. It reuses the dependencies that the workspace has built.
+    Dev,
+}
+
 #[derive(Debug)]
 pub(super) struct Scratch {
+    profile: Profile,
     root: PathBuf,
     tree: PathBuf,
     /// Paths relative to the workspace, sorted.
@@ -70,7 +80,7 @@ fn tail(text: &str) -> String {
 
 impl Scratch {
     /// The copy of the workspace `root` in `tree`. This copies no files yet.
-    pub(super) fn new(root: &Path, tree: &Path) -> Result<Self, Failure> {
+    pub(super) fn new(root: &Path, tree: &Path, profile: Profile) -> Result<Self, Failure> {
         let files = tracked(root)?;
         let mut sum = Vec::new();
         for file in &files {
@@ -84,7 +94,7 @@ impl Scratch {
             }
         }
         let digest = fnv1a(&sum);
-        Ok(Self { root: root.to_owned(), tree: tree.to_owned(), files, digest })
+        Ok(Self { profile, root: root.to_owned(), tree: tree.to_owned(), files, digest })
     }
 
     /// The hash of the code and the patch.
@@ -133,15 +143,22 @@ impl Scratch {
         Ok(())
     }
 
-    /// Builds the simulator in the copy, as `cargo sim-fast` does.
+    /// Builds the simulator in the copy.
     pub(super) fn build(&self) -> Result<(), Failure> {
         let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let mut build = Command::new(cargo);
         build
             .current_dir(&self.tree)
-            .args(["build", "--quiet", "--profile", "sim", "--package", "yakt-sim", "--bin", "sim"])
-            .arg("--target-dir")
+            .args(["build", "--quiet", "--bin", "sim", "--target-dir"])
             .arg(self.target());
+        match self.profile {
+            Profile::Sim => build.args(["--profile", "sim", "--package", "yakt-sim"]),
+            // A wrapper changes the file names of the workspace's crates. Without one, the copy
+            // would overwrite the libraries that have no bugs.
+            Profile::Dev => build
+                .env("CARGO_BUILD_BUILD_DIR", workspace_target()?)
+                .env("RUSTC_WORKSPACE_WRAPPER", "env"),
+        };
         let output = output(&mut build)?;
         if !output.status.success() {
             return Err(format!("the copy does not build:\n{}", tail(&text(&output.stderr))).into());
@@ -193,7 +210,10 @@ impl Scratch {
 
     /// The program that [`build`](Self::build) has built. `on` names the enabled bugs.
     fn program(&self, on: &str) -> Command {
-        let mut program = Command::new(self.target().join("sim/sim"));
+        let mut program = Command::new(self.target().join(match self.profile {
+            Profile::Sim => "sim/sim",
+            Profile::Dev => "debug/sim",
+        }));
         program.current_dir(&self.tree).env(SWITCH, on);
         program
     }
@@ -201,6 +221,13 @@ impl Scratch {
     fn target(&self) -> PathBuf {
         self.tree.join("target")
     }
+}
+
+/// The target directory in which cargo has built this program.
+fn workspace_target() -> Result<PathBuf, Failure> {
+    let program = env::current_exe()?;
+    let target = program.ancestors().nth(2).ok_or("this program is in no target directory")?;
+    Ok(target.to_owned())
 }
 
 /// Runs a command of the simulator, and decodes its JSON. Reports are turned off, because writing
@@ -265,7 +292,8 @@ mod tests {
             fs::write(root.join(file), content).unwrap();
         }
         let files = vec!["src/lib.rs".into(), PATCH.into()];
-        let scratch = Scratch { root, tree: directory.join("tree"), files, digest: 0 };
+        let scratch =
+            Scratch { profile: Profile::Dev, root, tree: directory.join("tree"), files, digest: 0 };
         scratch.plant().unwrap();
         let lib = scratch.tree.join("src/lib.rs");
         assert_eq!(fs::read_to_string(&lib).unwrap(), "planted\n");
