@@ -2,15 +2,8 @@
 
 use std::time::Duration;
 
-/// The units of a duration, with their milliseconds.
-const TIME_UNITS: [(&[&str], u128); 6] = [
-    (&["ms"], 1),
-    (&["s", "sec", "second", "seconds"], 1_000),
-    (&["m", "min", "minute", "minutes"], 60_000),
-    (&["h", "hour", "hours"], 3_600_000),
-    (&["d", "day", "days"], 86_400_000),
-    (&["w", "week", "weeks"], 604_800_000),
-];
+use jiff::SpanRelativeTo;
+use jiff::fmt::friendly::SpanParser;
 
 /// Parses a size such as `512M`, `2GiB`, `1.5 GB` or `1048576`.
 pub fn parse_size(text: &str) -> Result<u64, String> {
@@ -50,18 +43,15 @@ fn times(number: &str, unit: u128) -> Option<u64> {
 
 /// Parses a duration such as `7d`, `1.5h`, `1h30m` or `500ms`. A number needs its unit.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    if text.split(|c: char| !c.is_alphabetic()).any(|unit| unit == "M") {
-        return Err("M could be minutes or months; write m, or a number of days".to_owned());
-    }
-    let wrong = || "expected a duration such as 7d or 1h30m; the units are ms, s, m, h, d and w";
-    millis(&text.to_ascii_lowercase()).map(Duration::from_millis).ok_or_else(|| wrong().to_owned())
-}
-
-fn millis(text: &str) -> Option<u64> {
-    let (number, rest) = text.split_at(text.find(char::is_alphabetic)?);
-    let (unit, rest) = rest.split_at(rest.find(|c: char| !c.is_alphabetic()).unwrap_or(rest.len()));
-    let (_, unit) = TIME_UNITS.iter().find(|(names, _)| names.contains(&unit))?;
-    times(number, *unit)?.checked_add(if rest.trim().is_empty() { 0 } else { millis(rest)? })
+    // jiff would read `1,500ms` as 1.5 ms, and the time of day `8:05:00` as eight hours.
+    let span =
+        SpanParser::new().parse_span(text.trim()).ok().filter(|_| !text.contains([',', ':']));
+    let signed = span.and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()).ok());
+    signed.and_then(|signed| signed.try_into().ok()).ok_or_else(|| {
+        "expected a duration such as 7d, 1.5h or 1h30m; the units are w, d, h, m, s and ms, in \
+         lower case and in this order, and days and weeks must be whole"
+            .to_owned()
+    })
 }
 
 #[cfg(test)]
@@ -89,13 +79,40 @@ mod tests {
 
     #[test]
     fn durations_are_read_as_people_type_them() {
-        for (text, millis) in
-            [("7d", 604_800_000), ("1h 30m", 5_400_000), ("1.5 S", 1_500), ("9ms", 9)]
-        {
+        for (text, millis) in [
+            ("9ms", 9),
+            ("0s", 0),
+            ("1.5 s", 1_500),
+            ("+2sec", 2_000),
+            ("90 seconds", 90_000),
+            ("15m", 900_000),
+            ("1min", 60_000),
+            ("1.5h", 5_400_000),
+            ("1h30m", 5_400_000),
+            (" 1 hour 30 minutes ", 5_400_000),
+            ("36h", 129_600_000),
+            ("7d", 604_800_000),
+            ("2 weeks", 1_209_600_000),
+            ("1w1d1h1m1s1ms", 694_861_001),
+            ("36500days", 3_153_600_000_000),
+        ] {
             assert_eq!(parse_duration(text), Ok(Duration::from_millis(millis)), "{text}");
         }
-        for text in ["", "7", "d", "-1d", "1h30", "1y", "1M", "99999999999999999w"] {
-            assert!(parse_duration(text).is_err(), "{text}");
+    }
+
+    #[test]
+    fn a_doubtful_duration_is_refused_with_the_rule_that_it_breaks() {
+        for (texts, rule) in [
+            (&["", "7", "d", "-1d", "1h ago", "99999999999999999w"][..], "such as 7d"),
+            (&["1,500ms", "8:05:00", ".5s", "P1D"], "such as 7d, 1.5h"),
+            (&["1h30", "1y", "1mo"], "the units are"),
+            (&["1M", "7D", "1.5 S"], "lower case"),
+            (&["30m1h", "1h1h"], "in this order"),
+            (&["1.5d", "0.5w"], "must be whole"),
+        ] {
+            for text in texts {
+                assert!(parse_duration(text).is_err_and(|why| why.contains(rule)), "{text}");
+            }
         }
     }
 }

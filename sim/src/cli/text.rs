@@ -2,28 +2,25 @@
 
 use std::time::Duration;
 
-/// Parses a duration: a number and `ms`, `s`, `m` or `h`.
+use jiff::fmt::friendly::{FractionalUnit, SpanParser, SpanPrinter};
+
+/// Parses a duration such as `90s` or `1h30m`.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    let unit_at = text.find(|char: char| !char.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(unit_at);
-    let millis: u64 = match unit {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        _ => return Err("expected a number and ms, s, m or h, such as 90s".to_owned()),
-    };
-    let number: u64 = number.parse().map_err(|error| format!("{number:?}: {error}"))?;
-    number.checked_mul(millis).map(Duration::from_millis).ok_or_else(|| "too long".to_owned())
+    // jiff would read `1,500ms` as 1.5 ms.
+    let parsed =
+        SpanParser::new().parse_unsigned_duration(text).ok().filter(|_| !text.contains(','));
+    parsed.ok_or_else(|| "expected a number and ms, s, m or h, such as 90s".to_owned())
 }
 
 /// Formats `duration` with the precision that a reader needs.
 pub fn rough(duration: Duration) -> String {
-    let seconds = duration.as_secs();
-    match seconds {
-        0..60 => format!("{:.1} s", duration.as_secs_f64()),
-        60..3_600 => format!("{} min {} s", seconds / 60, seconds % 60),
-        _ => format!("{} h {} min", seconds / 3_600, seconds / 60 % 60),
+    let printer = SpanPrinter::new();
+    match duration.as_secs() {
+        0..60 => {
+            let printer = printer.fractional(Some(FractionalUnit::Second)).precision(Some(1));
+            printer.unsigned_duration_to_string(&duration)
+        }
+        seconds => printer.unsigned_duration_to_string(&Duration::from_secs(seconds)),
     }
 }
 
@@ -56,7 +53,7 @@ mod tests {
         assert_eq!(duration("10m"), Ok(Duration::from_mins(10)));
         assert_eq!(duration("2h"), Ok(Duration::from_hours(2)));
         for wrong in
-            ["", "5", "m", "1.5h", "-1s", "5 m", "99999999999999999999s", "9999999999999999999h"]
+            ["", "5", "m", "1M", "-1s", "1,500ms", "99999999999999999999s", "9999999999999999999h"]
         {
             assert!(duration(wrong).is_err(), "{wrong}");
         }
@@ -64,9 +61,9 @@ mod tests {
 
     #[test]
     fn durations_are_written_roughly() {
-        assert_eq!(rough(Duration::from_millis(1_520)), "1.5 s");
-        assert_eq!(rough(Duration::from_secs(125)), "2 min 5 s");
-        assert_eq!(rough(Duration::from_secs(7_300)), "2 h 1 min");
+        assert_eq!(rough(Duration::from_millis(1_520)), "1.5s");
+        assert_eq!(rough(Duration::from_secs(125)), "2m 5s");
+        assert_eq!(rough(Duration::from_secs(7_300)), "2h 1m 40s");
     }
 
     #[test]

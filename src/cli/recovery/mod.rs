@@ -129,25 +129,11 @@ pub(super) fn explain(dir: &Path, error: RecoveryError) -> Failure {
     }
 }
 
-/// `time` as a date in UTC, such as `2026-12-26 20:15:09 UTC`.
+/// `time` as a date in UTC, such as `2026-12-26 20:15:09 UTC`. Dates end in the year 9999.
 pub(super) fn date(time: Timestamp) -> String {
-    const DAY: u64 = 86_400;
-    let seconds = time.micros() / 1_000_000;
-    let is_leap = |year: u64| {
-        year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400))
-    };
-    let (mut days, mut year, mut month) = (seconds / DAY, 1970, 0);
-    loop {
-        let february = 28 + u64::from(is_leap(year));
-        let length = [31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][month];
-        if days < length {
-            break;
-        }
-        days -= length;
-        (year, month) = if month == 11 { (year + 1, 0) } else { (year, month + 1) };
-    }
-    let (hour, minute, second) = (seconds % DAY / 3_600, seconds % 3_600 / 60, seconds % 60);
-    format!("{year}-{:02}-{:02} {hour:02}:{minute:02}:{second:02} UTC", month + 1, days + 1)
+    let micros = i64::try_from(time.micros()).unwrap_or(i64::MAX);
+    let moment = jiff::Timestamp::from_microsecond(micros).unwrap_or(jiff::Timestamp::MAX);
+    moment.strftime("%F %T UTC").to_string()
 }
 
 /// The lines that describe `summary`, and a table of its members.
@@ -183,5 +169,6 @@ mod tests {
         assert_eq!(of(951_868_799), "2000-02-29 23:59:59 UTC");
         assert_eq!(of(4_107_542_400), "2100-03-01 00:00:00 UTC");
         assert_eq!(of(1_798_761_599), "2026-12-31 23:59:59 UTC");
+        assert!(date(Timestamp::from_micros(u64::MAX)).starts_with("9999-12-"));
     }
 }

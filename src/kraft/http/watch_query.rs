@@ -67,7 +67,8 @@ pub(super) fn period<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Perio
     stamp.map(Period::at).or_else(|| Period::of_date(&text)).ok_or_else(|| {
         let text = quoted(&text);
         D::Error::custom(format!(
-            "{text} is not a poll offset (seconds), or a date such as 2026-03-02T09:14:51Z"
+            "{text} is not a poll offset (seconds), or a date such as 2026-03-02T09:14:51Z; in \
+             a URL, write the + of a zone as %2B"
         ))
     })
 }

@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use crate::cli::remote::Positional;
 use crate::cli::signals::asked_to_stop;
 use crate::cli::{Failure, print};
+use crate::config::parse_duration;
 
 mod brokers;
 mod check;
@@ -88,8 +89,10 @@ impl Consistency {
 }
 
 fn seconds(text: &str) -> Result<Duration, String> {
-    let seconds = text.trim_end_matches('s').parse().ok();
-    let duration = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    let duration = match text.parse() {
+        Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
+        Err(_) => parse_duration(text).ok(),
+    };
     let positive = duration.filter(|duration| !duration.is_zero());
     positive.ok_or_else(|| "expected a number of seconds above 0, such as 10 or 0.5".to_owned())
 }

@@ -1,6 +1,10 @@
 //! `yakt configs`.
 
+use std::time::Duration;
+
 use clap::Subcommand;
+use jiff::fmt::friendly::{Spacing, SpanPrinter};
+use jiff::{Span, SpanRound, Unit};
 use serde_json::Value;
 
 use super::{Args, Failure, counted, print};
@@ -59,7 +63,7 @@ pub(super) fn owner(text: &str) -> Result<ConfigResource, String> {
 }
 
 /// The milliseconds in one unit of the config `name`, if it is a duration.
-fn unit_millis(name: &str) -> Option<u128> {
+fn unit_millis(name: &str) -> Option<u32> {
     let units = [("ms", 1), ("seconds", 1_000), ("minutes", 60_000), ("hours", 3_600_000)];
     units
         .into_iter()
@@ -71,29 +75,38 @@ fn is_size(name: &str) -> bool {
     name.split('.').any(|word| word == "bytes") || name.ends_with("throttled.rate")
 }
 
-/// A value such as `7d` or `1GiB` as the number that Kafka expects.
-fn in_own_unit(name: &str, value: &str) -> Option<String> {
-    if let Some(unit) = unit_millis(name) {
-        let millis = parse_duration(value).ok()?.as_millis();
-        return millis.is_multiple_of(unit).then(|| (millis / unit).to_string());
+/// A value such as `7d` or `1GiB` as the number that Kafka expects. Other values stay as they are.
+fn in_own_unit(name: &str, value: &str) -> Result<String, String> {
+    let has_unit = value.trim().ends_with(char::is_alphabetic) && value.contains(char::is_numeric);
+    match unit_millis(name) {
+        Some(unit) if has_unit => {
+            let unit = Duration::from_millis(unit.into());
+            let nanos = parse_duration(value)?.as_nanos();
+            if !nanos.is_multiple_of(unit.as_nanos()) {
+                return Err(format!("{name} must be a multiple of {unit:?}"));
+            }
+            Ok((nanos / unit.as_nanos()).to_string())
+        }
+        None if has_unit && is_size(name) => Ok(parse_size(value)?.to_string()),
+        _ => Ok(value.to_owned()),
     }
-    let has_unit = is_size(name) && value.trim().ends_with(char::is_alphabetic);
-    parse_size(value).ok().filter(|_| has_unit).map(|bytes| bytes.to_string())
 }
 
-/// A duration or a size in the largest unit that divides it.
+/// A duration such as `7d` or `1h30m`. `None` beyond about 20,000 years.
+pub(super) fn duration(millis: i64) -> Option<String> {
+    let in_days = SpanRound::new().largest(Unit::Day).days_are_24_hours();
+    let span = Span::new().try_milliseconds(millis).ok()?.round(in_days).ok()?;
+    Some(SpanPrinter::new().spacing(Spacing::None).span_to_string(&span))
+}
+
+/// The value of a duration or a size, with units.
 fn readable(name: &str, value: &str) -> Option<String> {
-    let number = value.parse::<u64>().ok().filter(|number| *number > 0).map(u128::from)?;
-    let (number, units) = match unit_millis(name) {
-        Some(unit) => {
-            (number * unit, [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)])
-        }
-        None if is_size(name) => {
-            (number, [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)])
-        }
-        None => return None,
-    };
-    let (unit, size) = units.into_iter().find(|(_, size)| number.is_multiple_of(*size))?;
+    let number = value.parse::<i64>().ok().filter(|number| *number > 0)?;
+    if let Some(unit) = unit_millis(name) {
+        return duration(number.checked_mul(unit.into())?);
+    }
+    let units = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
+    let (unit, size) = units.into_iter().find(|(_, size)| is_size(name) && number % size == 0)?;
     Some(format!("{}{unit}", number / size))
 }
 
@@ -112,7 +125,7 @@ fn resembling<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
 pub(super) fn setting(text: &str) -> Result<(ConfigName, ConfigValue), String> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     let name = name.parse::<ConfigName>().map_err(|error| error.to_string())?;
-    let value = in_own_unit(name.as_str(), value).unwrap_or_else(|| value.to_owned());
+    let value = in_own_unit(name.as_str(), value)?;
     let value = value.parse::<ConfigValue>().map_err(|error| error.to_string())?;
     Ok((name, value))
 }
@@ -171,4 +184,52 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
     }
     let record = changed?;
     common.print_change(&record, format_args!("changed {} of {shown}", counted(count, "config")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_with_a_unit_becomes_the_number_that_kafka_expects() {
+        for (name, value, number) in [
+            ("retention.ms", "7d", "604800000"),
+            ("retention.ms", "-1", "-1"),
+            ("log.retention.hours", "1w", "168"),
+            ("segment.bytes", "64M", "67108864"),
+            ("retention.bytes", "0", "0"),
+            ("leader.replication.throttled.rate", "50MB", "50000000"),
+            ("cleanup.policy", "7d", "7d"),
+        ] {
+            assert_eq!(in_own_unit(name, value).as_deref(), Ok(number), "{name}={value}");
+        }
+    }
+
+    #[test]
+    fn a_unit_that_cannot_be_converted_is_not_sent() {
+        for (name, value, cause) in [
+            ("retention.ms", "1.5d", "must be whole"),
+            ("retention.ms", "1M", "lower case"),
+            ("retention.ms", "500us", "a multiple of 1ms"),
+            ("log.retention.hours", "90m", "a multiple of 3600s"),
+            ("segment.bytes", "5X", "expected a size"),
+        ] {
+            assert!(in_own_unit(name, value).is_err_and(|why| why.contains(cause)), "{value}");
+        }
+    }
+
+    #[test]
+    fn values_are_shown_with_units() {
+        for (name, value, shown) in [
+            ("retention.ms", "604800000", Some("7d")),
+            ("retention.ms", "5400000", Some("1h30m")),
+            ("log.retention.hours", "24", Some("1d")),
+            ("flush.ms", "9223372036854775807", None),
+            ("retention.ms", "-1", None),
+            ("segment.bytes", "1073741824", Some("1GiB")),
+            ("num.partitions", "1024", None),
+        ] {
+            assert_eq!(readable(name, value).as_deref(), shown, "{name}={value}");
+        }
+    }
 }

@@ -1,10 +1,10 @@
 //! `yakt heal`, and `yakt brokers maintenance`.
 
 use std::fmt::Write;
-use std::time::Duration;
 
 use clap::Subcommand;
 
+use super::configs::duration;
 use super::plan::bytes;
 use super::{Common, Failure, counted, ids, jobs, print};
 use crate::config::parse_duration;
@@ -142,20 +142,10 @@ fn line(finding: &HealingFinding) -> String {
     print::line(&format!("- {reason}: {detail}{}", if *moves > 0 { &size } else { "" }))
 }
 
-/// Such as `15m`, in the largest unit that fits without a rest.
-fn duration(millis: u32) -> String {
-    let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
-    let unit = units.into_iter().find(|(_, size)| millis.is_multiple_of(*size));
-    unit.map_or_else(
-        || format!("{:?}", Duration::from_millis(millis.into())),
-        |(name, size)| format!("{}{name}", millis / size),
-    )
-}
-
 fn show(common: &Common, status: &HealingStatus) -> Result<(), Failure> {
     let facts = [
         ("healing", Some(if status.enabled { "on" } else { "off" }.to_owned())),
-        ("after", Some(duration(status.after_ms))),
+        ("after", duration(status.after_ms.into())),
         ("throttle", Some(jobs::rate_text(status.throttle))),
         ("max moves", Some(status.max_moves.to_string())),
         ("max down", Some(status.max_down.map_or("auto".to_owned(), |it| it.to_string()))),

@@ -1,5 +1,6 @@
 //! The values of `--since` and `--until`.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use crate::cli::recovery::date;
@@ -9,7 +10,10 @@ use crate::machine::Timestamp;
 
 const DAY: Duration = Duration::from_hours(24);
 
-/// Reads an age, a date, a time of today or yesterday, or a number since 1970.
+/// The seconds from 2001 to 2286. A number outside of them is a year, or has another unit.
+const SECONDS: Range<f64> = 1e9..1e10;
+
+/// Reads an age, a date, a time of today or yesterday, or seconds since 1970.
 pub(super) fn parse(text: &str, now: Timestamp) -> Result<Period, String> {
     let lower = text.trim().to_ascii_lowercase();
     let ago = |age| Timestamp::ZERO + now.saturating_since(Timestamp::ZERO).saturating_sub(age);
@@ -27,22 +31,15 @@ pub(super) fn parse(text: &str, now: Timestamp) -> Result<Period, String> {
     };
     found.or_else(|| parse_duration(age).ok().map(|age| Period::at(ago(age)))).ok_or_else(|| {
         format!(
-            "{text:?} is not a time; give an age such as 2h or 7d (the units are ms, s, m, h, d and \
-             w), or a date such as 2026-03-02, \"2026-03-02 09:14:51 UTC\" or 2026-03-02T10:14+01:00"
+            "{text:?} is not a time; give an age such as 2h or 7d (the units are w, d, h, m, s and \
+             ms), seconds since 1970, or a date such as 2026-03-02, \"2026-03-02 09:14:51 UTC\" or \
+             2026-03-02T10:14+01:00"
         )
     })
 }
 
-/// Reads seconds, the milliseconds of Kafka's tools, or the microseconds of an entry's id. Their
-/// digits tell them apart from 2001 to 2286.
 fn since_1970(text: &str) -> Option<Timestamp> {
-    let whole = text.split('.').next().filter(|it| it.bytes().all(|it| it.is_ascii_digit()))?;
-    match whole.len() {
-        10 => Timestamp::from_seconds_f64(text.parse().ok()?),
-        13 => Some(Timestamp::from_micros(text.parse::<u64>().ok()? * 1_000)),
-        16 => Some(Timestamp::from_micros(text.parse().ok()?)),
-        _ => None,
-    }
+    Timestamp::from_seconds_f64(text.parse().ok().filter(|it| SECONDS.contains(it))?)
 }
 
 #[cfg(test)]
@@ -60,15 +57,25 @@ mod tests {
             ("2 days ago", "2026-02-28 09:14:51"),
             ("Today", "2026-03-02 00:00:00"),
             ("yesterday 23:30", "2026-03-01 23:30:00"),
-            ("8:05 UTC", "2026-03-02 08:05:00"),
+            ("08:05 UTC", "2026-03-02 08:05:00"),
             ("1772442891.5", "2026-03-02 09:14:51"),
-            ("1772442891000", "2026-03-02 09:14:51"),
-            ("1772442891000000", "2026-03-02 09:14:51"),
+            ("08:05:30", "2026-03-02 08:05:30"),
             ("9999w", "1970-01-01 00:00:00"),
         ] {
             assert_eq!(parse(text, now).map(|it| date(it.first)), Ok(format!("{first} UTC")));
         }
-        for text in ["", "7", "2026", "20260302", "1M", "tomorrow", "02/03/2026", "25:00"] {
+        for text in [
+            "",
+            "7",
+            "2026",
+            "1M",
+            "tomorrow",
+            "02/03/2026",
+            "25:00",
+            "8:05:30",
+            "1772442891000",
+            "1772442891000000",
+        ] {
             assert!(parse(text, now).is_err(), "{text}");
         }
     }
