@@ -2,43 +2,23 @@
 
 use std::time::Duration;
 
+use bytesize::ByteSize;
 use jiff::SpanRelativeTo;
 use jiff::fmt::friendly::SpanParser;
 
 /// Parses a size such as `512M`, `2GiB`, `1.5 GB` or `1048576`.
 pub fn parse_size(text: &str) -> Result<u64, String> {
-    let bytes = bytes(text).filter(|bytes| *bytes > 0);
+    // A bare `M` is binary, as in Java's and systemd's settings. bytesize would read it as `MB`.
+    let text = text.trim().to_ascii_lowercase();
+    let binary = if text.ends_with(['k', 'm', 'g', 't', 'p', 'e']) { "i" } else { "" };
+    let size = format!("{text}{binary}").parse::<ByteSize>().ok();
+    // An overflow gives the largest number.
+    let bytes = size.map(|size| size.as_u64()).filter(|bytes| (1..u64::MAX).contains(bytes));
     bytes.ok_or_else(|| {
-        "expected a size above 0, such as 512M or 2GiB; the units are K, M, G, T and KiB to TiB \
-         (powers of 1024), and kB to TB (powers of 1000)"
+        "expected a size above 0 and below 16EiB, such as 512M or 2GiB; the units are K, M, G, T \
+         and KiB to TiB (powers of 1024), and kB to TB (powers of 1000)"
             .to_owned()
     })
-}
-
-fn bytes(text: &str) -> Option<u64> {
-    let text = text.trim().to_ascii_lowercase();
-    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
-    let unit = match unit.as_bytes() {
-        [] | [b'b'] => 1,
-        [prefix, rest @ ..] => {
-            let (power, _) = (1..).zip(b"kmgt").find(|(_, known)| *known == prefix)?;
-            match rest {
-                b"" | b"i" | b"ib" => 1_024_u128.pow(power),
-                b"b" => 1_000_u128.pow(power),
-                _ => return None,
-            }
-        }
-    };
-    times(number, unit)
-}
-
-/// `number`, which may have a fraction, times `unit`.
-fn times(number: &str, unit: u128) -> Option<u64> {
-    let number = number.trim();
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
-    let scale = 10_u128.checked_pow(fraction.len().try_into().ok()?)?;
-    (digits.checked_mul(unit)? / scale).try_into().ok()
 }
 
 /// Parses a duration such as `7d`, `1.5h`, `1h30m` or `500ms`. A number needs its unit.
@@ -68,7 +48,13 @@ mod tests {
             ("2GiB", 2 << 30),
             ("1.5 g", 3 << 29),
             ("500MB", 500_000_000),
+            ("50mb", 50_000_000),
+            ("2.01kB", 2_010),
+            (".5K", 512),
+            ("1.9", 1),
+            (" 7 B ", 7),
             ("1T", 1 << 40),
+            ("1TB", 1_000_000_000_000),
         ] {
             assert_eq!(parse_size(text), Ok(bytes), "{text}");
         }

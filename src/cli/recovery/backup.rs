@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
+use bytesize::ByteSize;
+use indicatif::{ProgressBar, ProgressStyle};
 
 use super::target::Target;
 use super::{about, date, named};
@@ -45,7 +46,7 @@ pub(in crate::cli) async fn run<S: Service>(
     let bytes = downloaded?;
     let backup = Backup::read(bytes.clone()).map_err(|error| format!("{addr}: {error}"))?;
     let (summary, state) = (backup.summary().clone(), backup.state_within(bytes.len()));
-    let size = HumanBytes(bytes.len() as u64);
+    let size = ByteSize(bytes.len() as u64);
     drop(backup);
     let check = |state: Encoded<'_>| {
         let refusal = PROGRAM.is_of_service().then(|| Backup::decode::<S::Machine>(state).err());

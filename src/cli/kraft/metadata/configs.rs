@@ -7,6 +7,7 @@ use jiff::fmt::friendly::{Spacing, SpanPrinter};
 use jiff::{Span, SpanRound, Unit};
 use serde_json::Value;
 
+use super::plan::bytes;
 use super::{Args, Failure, counted, print};
 use crate::config::{parse_duration, parse_size};
 use crate::kraft::api::{AlterConfigsRequest, ConfigAlteration, ConfigOperationType};
@@ -102,12 +103,10 @@ pub(super) fn duration(millis: i64) -> Option<String> {
 /// The value of a duration or a size, with units.
 fn readable(name: &str, value: &str) -> Option<String> {
     let number = value.parse::<i64>().ok().filter(|number| *number > 0)?;
-    if let Some(unit) = unit_millis(name) {
-        return duration(number.checked_mul(unit.into())?);
+    match unit_millis(name) {
+        Some(unit) => duration(number.checked_mul(unit.into())?),
+        None => is_size(name).then(|| bytes(number.unsigned_abs())),
     }
-    let units = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
-    let (unit, size) = units.into_iter().find(|(_, size)| is_size(name) && number % size == 0)?;
-    Some(format!("{}{unit}", number / size))
 }
 
 /// The config that an unknown `name` may mean: with a typo, in another unit, or of another owner.
@@ -226,7 +225,7 @@ mod tests {
             ("log.retention.hours", "24", Some("1d")),
             ("flush.ms", "9223372036854775807", None),
             ("retention.ms", "-1", None),
-            ("segment.bytes", "1073741824", Some("1GiB")),
+            ("segment.bytes", "1073741824", Some("1.0 GiB")),
             ("num.partitions", "1024", None),
         ] {
             assert_eq!(readable(name, value).as_deref(), shown, "{name}={value}");

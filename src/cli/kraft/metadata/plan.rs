@@ -1,5 +1,7 @@
 //! Prints a plan of moves.
 
+use bytesize::ByteSize;
+
 use super::{Common, Failure, counted, ids, print, table};
 use crate::kraft::api::{MovePlan, PLANNED_MAX, PlannedLoad};
 
@@ -8,12 +10,7 @@ const SHOWN_MAX: usize = 20;
 
 /// A size such as `512 B` or `1.5 GiB`.
 pub(super) fn bytes(count: u64) -> String {
-    let units = [("PiB", 50), ("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)];
-    let Some((unit, bits)) = units.into_iter().find(|(_, bits)| count >> bits > 0) else {
-        return format!("{count} B");
-    };
-    let tenths = (u128::from(count) * 10) >> bits;
-    format!("{}.{} {unit}", tenths / 10, tenths % 10)
+    ByteSize(count).to_string()
 }
 
 /// A table with the first of `total` rows, and a line about the others.
