@@ -6,12 +6,14 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use encoding_rs::UTF_8;
+
 use super::named_file::name;
 
 /// Largest size of such a file. A system's list of authorities has about 200 KB.
 const BYTES_MAX: u64 = 4 << 20;
 
-/// Reads a text file in UTF-8 or UTF-16, with or without a byte order mark.
+/// Reads a text file in UTF-8, or in the encoding that its byte order mark names.
 ///
 /// # Errors
 ///
@@ -49,16 +51,10 @@ fn is_secret(name: &str) -> bool {
         || (digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
+/// The text in `bytes`, without its byte order mark. `None` if they are malformed.
 pub(crate) fn decode(bytes: &[u8]) -> Option<String> {
-    let wide = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, []) = rest.as_chunks() else { return None };
-        char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).ok().map(str::to_owned),
-    }
+    let (text, _, is_malformed) = UTF_8.decode(bytes);
+    (!is_malformed).then(|| text.into_owned())
 }
 
 #[cfg(test)]
@@ -70,6 +66,13 @@ mod tests {
         for bytes in [&b"\xef\xbb\xbfa\xc3\xa4"[..], b"\xff\xfea\0\xe4\0", b"\xfe\xff\0a\0\xe4"] {
             assert_eq!(decode(bytes).as_deref(), Some("aä"));
         }
-        assert_eq!((decode(b"a\xe4"), decode(b"\xff\xfea")), (None, None));
+    }
+
+    #[test]
+    fn no_character_is_replaced() {
+        // ISO 8859-1, half a unit of UTF-16, and half a surrogate pair.
+        for bytes in [&b"a\xe4"[..], b"\xff\xfea", b"\xff\xfe\0\xd8"] {
+            assert_eq!(decode(bytes), None, "{bytes:?}");
+        }
     }
 }

@@ -4,6 +4,7 @@ use axum::body::Bytes;
 use axum::extract::{FromRequest, Request};
 use axum::http::{Extensions, header};
 use axum::response::{IntoResponse, Response};
+use encoding_rs::{Encoding, UTF_8};
 use http_body_util::{BodyExt, Collected, LengthLimitError, Limited};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -119,19 +120,19 @@ pub(super) async fn read_bytes<E: Env>(
 }
 
 pub(crate) fn json_in(bytes: &[u8]) -> Result<Value, Problem> {
-    if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [b'{', 0, ..] | [0, b'{', ..] = bytes {
-        let detail = "the body is in UTF-16; save it as UTF-8";
+    let (encoding, mark) = Encoding::for_bom(bytes).unwrap_or((UTF_8, 0));
+    if encoding != UTF_8 {
+        let detail = format!("the body is in {}; save it as UTF-8", encoding.name());
         return Err(Problem::new(Code::MALFORMED_JSON, detail));
     }
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-    let parsed = serde_json::from_slice::<Strict>(bytes);
+    let parsed = serde_json::from_slice::<Strict>(&bytes[mark..]);
     parsed.map(|strict| strict.0).map_err(|error| {
         // `Strict` accepts any valid JSON without repeated keys, so a data error means a repeated
         // key.
         if error.is_data() {
             return Problem::new(Code::DUPLICATE_KEY, error.to_string());
         }
-        Problem::new(Code::MALFORMED_JSON, format!("the body is not JSON: {error}"))
+        Problem::new(Code::MALFORMED_JSON, format!("the body is not JSON in UTF-8: {error}"))
     })
 }
 

@@ -1,5 +1,6 @@
 //! The way in which a client signs in.
 
+use encoding_rs::UTF_8;
 use hyper::header::HeaderValue;
 
 use crate::access::Secret;
@@ -41,8 +42,8 @@ impl Credentials {
         let invalid = super::ClientError::InvalidRequest;
         let header = token.map(|token| {
             // The text of a file may have a byte order mark, and blank lines.
-            let token = token.expose().trim_start_matches('\u{feff}').trim();
-            HeaderValue::try_from(format!("Bearer {token}"))
+            let (token, ..) = UTF_8.decode(token.expose().as_bytes());
+            HeaderValue::try_from(format!("Bearer {}", token.trim()))
         });
         let illegal = |_| invalid("the token has illegal characters".to_owned());
         let mut authorization = header.transpose().map_err(illegal)?;
