@@ -34,9 +34,6 @@ const TIME_MAX: Duration = Duration::from_secs(253_402_300_799);
 /// The bytes before the seed of an Ed25519 key in PKCS #8 (RFC 8410).
 const ED25519_START: [u8; 16] = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34, 4, 32];
 
-/// The first line of a list of revoked certificates.
-const CRL_START: &str = "-----BEGIN X509 CRL-----";
-
 /// The reason why an authority did nothing.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
@@ -99,6 +96,12 @@ pub struct Authority {
     pem: String,
     certificate: Certificate,
     issuer: Issuer<'static, KeyPair>,
+}
+
+/// One object as PEM text.
+pub(crate) fn encode(label: &str, der: &[u8]) -> String {
+    let config = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
+    pem::encode_config(&pem::Pem::new(label, der), config)
 }
 
 fn root(name: &str) -> CertificateParams {
@@ -187,11 +190,13 @@ impl Authority {
         }
         let mut serials: Vec<_> = certificates.iter().map(|it| it.serial.clone()).collect();
         let mut others = String::new();
-        let lists =
-            crls(earlier).ok_or_else(|| AuthorityError("the earlier list is damaged".into()))?;
-        for ((_, list), body) in lists.into_iter().zip(earlier.split(CRL_START).skip(1)) {
+        let lists = crls(earlier).ok_or_else(|| {
+            let why = objects::<CertificateDer<'_>>(earlier).err().unwrap_or("expected a CRL");
+            AuthorityError(format!("the earlier list is damaged: {why}"))
+        })?;
+        for (der, list) in lists {
             if list.tbs_cert_list.issuer.to_string() != self.certificate.subject {
-                others.extend([CRL_START, body]);
+                others += &encode("X509 CRL", &der);
                 continue;
             }
             let revoked = list.tbs_cert_list.revoked_certificates.into_iter().flatten();

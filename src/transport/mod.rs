@@ -41,6 +41,8 @@ pub use self::tls::TlsOptions;
 #[cfg(feature = "tls")]
 pub use self::tls::{Pem, read_pem};
 use self::tls::{Presented, Tls};
+#[cfg(feature = "cli")]
+pub(crate) use self::tls::{pem::BEGIN, pem_text};
 pub use self::wire::Wire;
 
 /// The first bytes of every TLS connection: a handshake record of version 3.x.

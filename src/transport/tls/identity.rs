@@ -6,10 +6,9 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use x509_cert::der::{Any, AnyRef, Decode, Encode, Tag, TagNumber};
 
-use super::files::other_text;
 use super::flaws;
 use super::java::key_of_version_1;
-use super::pem::{chain, objects};
+use super::pem::{chain, instead, objects};
 use super::trust::provider;
 use crate::transport::Certificate;
 
@@ -26,9 +25,9 @@ impl Identity {
     pub(super) fn parse(pem: &str, allows_version_1: bool) -> Result<Self, String> {
         let all = chain(pem).map_err(|error| format!("the own certificate: {error}"))?;
         // The file of the key follows that of the certificate, which may contain another key.
-        let key = objects(pem).and_then(|mut keys| keys.pop()).ok_or_else(|| {
-            let lack = "there is no private key beside the certificate; name the file of the key";
-            other_text(pem, "FILE").unwrap_or_else(|| lack.to_owned())
+        let key = objects(pem)?.pop().ok_or_else(|| {
+            let lack = "name the file of the key: there is no private key beside the certificate";
+            format!("{lack}{}", instead(pem))
         })?;
         let described: Vec<_> = all.iter().map(Certificate::of).collect();
         let is_issuer = |it: &Certificate| {

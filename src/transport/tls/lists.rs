@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use rustls::pki_types::CertificateRevocationListDer;
 use x509_cert::der::oid::db::rfc5280::ID_CE_ISSUING_DISTRIBUTION_POINT;
+use x509_cert::der::{AnyRef, Decode, Tag, Tagged};
 
 use super::describe::{date, distinguished};
-use super::files::is_version_1;
 use super::pem::{Crl, crls, objects};
 use crate::transport::Certificate;
 
@@ -22,11 +22,13 @@ impl Lists {
     /// The lists in `text`, which may be empty.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let mut all = crls(text).ok_or_else(|| {
-            let found = objects::<CertificateRevocationListDer<'_>>(text).unwrap_or_default();
-            if found.iter().any(|it| is_version_1(it)) {
-                format!("the list of revoked certificates has version 1; {NUMBERED}")
-            } else {
-                "the list of revoked certificates is not a CRL in PEM form".to_owned()
+            let name = "the list of revoked certificates";
+            match objects::<CertificateRevocationListDer<'_>>(text) {
+                Err(why) => format!("{name}: {why}"),
+                Ok(found) if found.iter().any(|it| is_version_1(it)) => {
+                    format!("{name} has version 1; {NUMBERED}")
+                }
+                Ok(_) => format!("{name} is not a CRL in PEM form"),
             }
         })?;
         all.sort_by_key(|(_, list)| {
@@ -62,6 +64,13 @@ impl Lists {
         own.flat_map(|(_, (_, list))| list.tbs_cert_list.revoked_certificates.iter().flatten())
             .any(|it| it.serial_number.as_bytes() == certificate.serial)
     }
+}
+
+/// Whether `der` is a CRL that begins without the field of its version (RFC 5280 §5.1).
+fn is_version_1(der: &[u8]) -> bool {
+    let parts = Vec::<AnyRef<'_>>::from_der(der).unwrap_or_default();
+    let fields = parts.first().and_then(|it| it.decode_as::<Vec<AnyRef<'_>>>().ok());
+    fields.is_some_and(|it| it.first().is_some_and(|first| first.tag() == Tag::Sequence))
 }
 
 impl Certificate {

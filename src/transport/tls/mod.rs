@@ -35,6 +35,8 @@ mod trust;
 mod verifier;
 mod warnings;
 
+#[cfg(feature = "cli")]
+pub(crate) use self::files::pem_text;
 pub use self::files::read_pem;
 use self::material::{Clock, Material};
 use self::offer::Offer;

@@ -1,39 +1,51 @@
-//! Reads PEM texts as operators join and paste them.
+//! The objects in a PEM text (RFC 7468). No error quotes the content of an object.
 
-use rustls::pki_types::pem::PemObject;
+use std::collections::BTreeSet;
+
+use rustls::pki_types::pem::{PemObject, SectionKind};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use x509_cert::crl::CertificateList;
 use x509_cert::der::Decode;
 
-use super::files::{BEGIN, other_text};
+/// The start of every object.
+pub(crate) const BEGIN: &str = "-----BEGIN ";
 
-/// The objects of one kind in `text`. `None` if the text is damaged. The parser's own message may
-/// quote a line of a key.
-pub(in crate::transport) fn objects<T: PemObject>(text: &str) -> Option<Vec<T>> {
-    // The parser silently skips an object that does not begin its line. That happens after
-    // indentation, a byte order mark, or a file without a last line break.
-    // It also fails at the headers of an encrypted key.
-    let parts = text.split(BEGIN).filter(|part| !part.contains("Proc-Type:"));
-    // A variable without quotes turns the line breaks into spaces.
-    let parts =
-        parts.map(|it| it.replacen("----- ", "-----\n", 1).replace(" -----END", "\n-----END"));
-    let parted = parts.collect::<Vec<_>>().join(&format!("\n{BEGIN}"));
-    let lines = parted.lines().map(|line| line.trim_matches([' ', '\t', '\r', '\u{feff}']));
-    let plain = lines.collect::<Vec<_>>().join("\n");
-    T::pem_slice_iter(plain.as_bytes()).collect::<Result<_, _>>().ok()
+pub(super) const OTHER_FORMATS: &str =
+    "docs/security.md shows how to convert DER, PKCS#12, JKS and other files";
+
+const DAMAGED: &str = "the PEM text is damaged or incomplete, or has a key with a password; each \
+    BEGIN and END marker needs a line of its own, without indentation or a byte order mark";
+
+/// The label of each BEGIN marker in `text`, wherever it stands.
+fn labels(text: &str) -> impl Iterator<Item = &str> {
+    let is_label = |it: &&str| it.bytes().all(|it| matches!(it, b'A'..=b'Z' | b'0'..=b'9' | b' '));
+    text.split(BEGIN).skip(1).filter_map(|it| Some(it.split_once("-----")?.0)).filter(is_label)
+}
+
+/// The objects of one kind in `text`.
+pub(in crate::transport) fn objects<T: PemObject>(text: &str) -> Result<Vec<T>, &'static str> {
+    let all: Result<Vec<_>, _> =
+        <(SectionKind, Vec<u8>)>::pem_slice_iter(text.as_bytes()).collect();
+    // The parser silently skips an object that does not begin its line. It also skips unknown
+    // kinds, such as the `EC PARAMETERS` that OpenSSL writes before a key.
+    let known = labels(text).filter(|it| SectionKind::try_from(it.as_bytes()).is_ok()).count();
+    let all = all.ok().filter(|all| all.len() >= known).ok_or(DAMAGED)?;
+    Ok(all.into_iter().filter_map(|(kind, der)| T::from_pem(kind, der)).collect())
+}
+
+/// The end of a message that `text` lacks an object. It names the kinds that the text has instead.
+pub(super) fn instead(text: &str) -> String {
+    let kinds = Vec::from_iter(labels(text).collect::<BTreeSet<_>>()).join(" and ");
+    if kinds.is_empty() { kinds } else { format!(", only {kinds}; {OTHER_FORMATS}") }
 }
 
 /// The certificates in `text`. There is at least one.
 pub(super) fn chain(text: &str) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all = objects(text).ok_or("the PEM text is damaged or incomplete")?;
+    let all = objects(text)?;
     if all.is_empty() {
-        let lack = "the file has no line -----BEGIN CERTIFICATE-----";
-        let other =
-            text.contains("PRIVATE KEY-----").then(|| format!("{lack}, only a private key"));
-        Err(other.or_else(|| other_text(text, "FILE")).unwrap_or_else(|| lack.to_owned()))
-    } else {
-        Ok(all)
+        return Err(format!("the file has no line {BEGIN}CERTIFICATE-----{}", instead(text)));
     }
+    Ok(all)
 }
 
 /// A list of revoked certificates.
@@ -41,7 +53,7 @@ pub(in crate::transport) type Crl = (CertificateRevocationListDer<'static>, Cert
 
 /// The lists in `text`, which may be empty. `None` if it has other content instead.
 pub(in crate::transport) fn crls(text: &str) -> Option<Vec<Crl>> {
-    let all = objects::<CertificateRevocationListDer<'static>>(text);
+    let all = objects::<CertificateRevocationListDer<'static>>(text).ok();
     let all = all.filter(|all| !all.is_empty() || text.trim().is_empty())?;
     all.into_iter().map(|der| CertificateList::from_der(&der).ok().map(|it| (der, it))).collect()
 }
@@ -50,13 +62,29 @@ pub(in crate::transport) fn crls(text: &str) -> Option<Vec<Crl>> {
 mod tests {
     use super::*;
 
+    const ONE: &str = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----";
+
     #[test]
-    fn joined_and_indented_files_keep_all_their_objects() {
-        let one = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----";
-        for between in ["", "\n", "\r\n\u{feff}", "\u{feff}", "\n  ", "\nsubject=a\n"] {
-            assert_eq!(chain(&[one; 2].join(between)).unwrap().len(), 2, "{between:?}");
+    fn lines_and_unknown_objects_between_certificates_are_skipped() {
+        let parameters = format!("\n{}\n", ONE.replace("CERTIFICATE", "EC PARAMETERS"));
+        for between in ["\n", " \r\n\r\n", "\nsubject=a\n", &parameters] {
+            assert_eq!(chain(&[ONE; 2].join(between)).unwrap().len(), 2, "{between:?}");
         }
-        assert_eq!(chain(&one.replace('\n', " \n    ")).unwrap().len(), 1);
-        assert!(chain(&one[..40]).is_err());
+    }
+
+    #[test]
+    fn no_certificate_is_skipped_silently() {
+        let joined = ["", "\r\n\u{feff}", "\n  "].map(|between| [ONE; 2].join(between));
+        let damaged = [ONE.replace('\n', " "), ONE.replace('\n', "\n  "), ONE[..40].to_owned()];
+        for text in joined.iter().chain(&damaged) {
+            assert_eq!(chain(text), Err(DAMAGED.to_owned()), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn an_error_names_the_other_kinds_but_not_their_content() {
+        let text = ONE.replace("CERTIFICATE", "PKCS7") + "\n  -----BEGIN PRIVATE KEY secret-----";
+        let said = chain(&text).unwrap_err();
+        assert!(said.contains("only PKCS7;") && !said.contains("secret"), "{said}");
     }
 }

@@ -8,6 +8,9 @@ use crate::procedure::succeeds;
 
 const PKI: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/security/pki");
 
+/// The page that lists the commands for conversions.
+const MANUAL: &str = "docs/security.md";
+
 fn link_pki(cluster: &Cluster) {
     std::os::unix::fs::symlink(PKI, file(cluster, "pki")).unwrap();
 }
@@ -35,10 +38,9 @@ fn the_keys_of_openssl_and_keytool_work_in_any_order_and_encoding() {
     let wide = |text: String| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
     let own_ca = fs::read(file(&cluster, "ca.pem")).unwrap();
     for (name, bytes) in [
-        ("ca.pem", [own_ca, wide(text("ca.pem"))].concat()),
+        ("ca.pem", [own_ca, text("ca.pem").into()].concat()),
         ("reversed.pem", (text("ca.pem") + &text("keytool.pem")).into()),
         ("windows.pem", wide(format!("\u{feff}{}", text("keytool.pem").replace('\n', "\r\n")))),
-        ("one-line.pem", text("p256.pem").replace('\n', " ").into()),
         ("latin.pem", [b"friendlyName: m\xfcller\n", text("rsa.pem").as_bytes()].concat()),
     ] {
         fs::write(file(&cluster, name), bytes).unwrap();
@@ -53,7 +55,6 @@ fn the_keys_of_openssl_and_keytool_work_in_any_order_and_encoding() {
         "pki/p256-explicit.key --tls-key=pki/p256.pem",
         "reversed.pem",
         "windows.pem",
-        "one-line.pem",
         "latin.pem",
     ] {
         check_node(&cluster, &format!("--tls-ca=pki/ca.pem --tls-cert={identity}")).unwrap();
@@ -68,19 +69,19 @@ fn an_unusable_file_is_refused_with_its_cause_and_its_remedy() {
     let cluster = planned(1);
     link_pki(&cluster);
     for (kind, name, cause, remedy) in [
-        ("cert", "keytool.p12", "PKCS#12", "openssl pkcs12 -nodes -in pki/keytool.p12"),
+        ("cert", "keytool.p12", "keytool.p12: the file is not PEM", MANUAL),
         ("cert", "v1.pem", "version 1", "-extfile"),
         ("cert", "p521.pem", "P-521", "openssl genpkey"),
         ("cert", "rsa1024.pem", "1024 bits", "openssl genpkey"),
         ("cert", "explicit.pem", "explicit curve", "named_curve"),
-        ("cert", "p256.csr", "signing request", "has issued"),
-        ("key", "p256-encrypted.key", "password", "openssl pkey"),
-        ("key", "p256-legacy.key", "password", "openssl pkey"),
-        ("key", "p256-key.der", "DER", "openssl pkey"),
-        ("ca", "ca.der", "DER", "openssl x509"),
-        ("ca", "ca.p7b", "PKCS#7", "openssl pkcs7"),
-        ("ca", "ca.jks", "JKS", "keytool -importkeystore"),
-        ("ca", "p256-explicit.key", "only a private key", "BEGIN CERTIFICATE"),
+        ("cert", "p256.csr", "only CERTIFICATE REQUEST", MANUAL),
+        ("key", "p256-encrypted.key", "ENCRYPTED PRIVATE KEY", MANUAL),
+        ("key", "p256-legacy.key", "damaged", "a key with a password"),
+        ("key", "p256-key.der", "p256-key.der: the file is not PEM", MANUAL),
+        ("ca", "ca.der", "ca.der: the file is not PEM", MANUAL),
+        ("ca", "ca.p7b", "only PKCS7", MANUAL),
+        ("ca", "ca.jks", "ca.jks: the file is not PEM", MANUAL),
+        ("ca", "p256-explicit.key", "PRIVATE KEY;", "BEGIN CERTIFICATE"),
     ] {
         let flags = flags_with(kind, name);
         for said in [check_node(&cluster, &flags), attempt(&cluster, "status", &words(&flags))] {

@@ -133,7 +133,7 @@ fn a_file_with_unclear_security_is_refused() {
         ("ssl.keystore.location=stores/trust.p12", "it has 0 private keys"),
         ("ssl.keystore.location=pki/p256-legacy.key", "openssl pkcs8"),
         ("ssl.truststore.location=pki/ca.jks", "keytool -importkeystore -srckeystore pki/ca.jks"),
-        ("ssl.truststore.location=pki/ca.der", "openssl x509 -inform der"),
+        ("ssl.truststore.location=pki/ca.der", "ca.der: the file is not PEM"),
     ] {
         assert_refused(&planned("SASL_SSL", &[STORES, PLAIN, line].concat()), "", cause);
     }

@@ -28,6 +28,8 @@ const BLOCK_BYTES: usize = 8;
 pub(super) enum Locked {
     #[error("it is damaged or incomplete")]
     Damaged,
+    #[error("a PEM object is damaged or incomplete, or contains an empty line")]
+    NotPem,
     #[error("the password is wrong or missing, or the content is damaged")]
     Password,
     #[error("it uses {0}, which is not supported")]

@@ -1,9 +1,5 @@
 //! Turns a keystore or a truststore into PEM without a password.
 
-use std::fmt::Write;
-
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use cms::content_info::ContentInfo;
 use cms::encrypted_data::EncryptedData;
 use pkcs12::cert_type::CertBag;
@@ -15,6 +11,8 @@ use x509_cert::der::{AnyRef, Decode};
 
 use super::decrypt::{Locked, check_mac, decrypt, decrypt_key};
 use crate::cli::print;
+use crate::transport::authority::encode;
+use crate::transport::{BEGIN, pem_text};
 
 /// The attribute with which Java marks a trusted certificate.
 const TRUSTED: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.16.840.1.113894.746875.1.1");
@@ -36,7 +34,7 @@ pub(super) struct Opening {
     pub(super) key_password: String,
 }
 
-/// The objects in the store `name`. The text is empty for an unknown format.
+/// The objects in the store `name`.
 pub(super) fn to_pem(bytes: &[u8], name: &str, opening: &Opening) -> Result<String, String> {
     let name = print::word(name);
     let keytool = format!(
@@ -56,7 +54,8 @@ pub(super) fn to_pem(bytes: &[u8], name: &str, opening: &Opening) -> Result<Stri
             (of_pkcs12(bytes, opening), keytool)
         }
         _ => {
-            (of_pem(bytes, opening), "openssl pkcs8 -topk8 -v2 aes256 -in KEY -out NEW".to_owned())
+            let command = "openssl pkcs8 -topk8 -v2 aes256 -in KEY -out NEW";
+            (of_pem(&pem_text(bytes)?, opening), command.to_owned())
         }
     };
     text.map_err(|why| match why {
@@ -65,33 +64,25 @@ pub(super) fn to_pem(bytes: &[u8], name: &str, opening: &Opening) -> Result<Stri
     })
 }
 
-fn append(text: &mut String, label: &str, der: &[u8]) {
-    let _ =
-        writeln!(text, "-----BEGIN {label}-----\n{}\n-----END {label}-----", STANDARD.encode(der));
-}
-
-/// Line breaks do not matter, because the value of a setting has lost them.
-fn of_pem(bytes: &[u8], opening: &Opening) -> Result<String, Locked> {
-    let ascii: String =
-        bytes.iter().filter(|it| (1..0x80).contains(*it)).copied().map(char::from).collect();
+/// The parser of rustls does not suffice here. It skips encrypted keys, and needs the line breaks
+/// that the value of a setting has lost.
+fn of_pem(given: &str, opening: &Opening) -> Result<String, Locked> {
+    // The parser silently skips a last object without an end.
+    let all = pem::parse_many(given).ok().filter(|all| all.len() == given.matches(BEGIN).count());
     let mut text = String::new();
-    for (label, rest) in ascii.split("-----BEGIN ").skip(1).filter_map(|it| it.split_once("-----"))
-    {
-        let is_key = label.ends_with("PRIVATE KEY") && opening.purpose == Purpose::Identity;
-        if label != "CERTIFICATE" && !is_key {
+    for object in all.ok_or(Locked::NotPem)? {
+        let (label, der) = (object.tag(), object.contents());
+        if label.ends_with("PRIVATE KEY") && opening.purpose == Purpose::Trust {
             continue;
         }
-        let (body, _) = rest.split_once("-----END").ok_or(Locked::Damaged)?;
-        if body.contains("Proc-Type:") {
+        if object.headers().get("Proc-Type").is_some() {
             return Err(Locked::Unsupported("OpenSSL's old encryption".to_owned()));
         }
-        let der = STANDARD
-            .decode(body.split_whitespace().collect::<String>())
-            .map_err(|_| Locked::Damaged)?;
-        match label.strip_prefix("ENCRYPTED ") {
-            Some(label) => append(&mut text, label, &decrypt_key(&der, &opening.key_password)?),
-            None => append(&mut text, label, &der),
-        }
+        // Other kinds stay, so that a later error can name them.
+        text += &match label.strip_prefix("ENCRYPTED ") {
+            Some(label) => encode(label, &decrypt_key(der, &opening.key_password)?),
+            None => encode(label, der),
+        };
     }
     Ok(text)
 }
@@ -138,7 +129,7 @@ fn of_pkcs12(bytes: &[u8], opening: &Opening) -> Result<String, Locked> {
         let is_wanted = if is_own { !has(bag, TRUSTED) } else { !has_marks || is_marked(bag) };
         match bag.bag_id {
             pkcs12::PKCS_12_CERT_BAG_OID if is_wanted => {
-                append(&mut text, "CERTIFICATE", CertBag::from_der(value)?.cert_value.as_bytes());
+                text += &encode("CERTIFICATE", CertBag::from_der(value)?.cert_value.as_bytes());
             }
             pkcs12::PKCS_12_KEY_BAG_OID if is_own => keys.push(value.to_vec()),
             pkcs12::PKCS_12_PKCS8_KEY_BAG_OID if is_own => {
@@ -148,7 +139,7 @@ fn of_pkcs12(bytes: &[u8], opening: &Opening) -> Result<String, Locked> {
         }
     }
     match &keys[..] {
-        [key] => append(&mut text, "PRIVATE KEY", key),
+        [key] => text += &encode("PRIVATE KEY", key),
         _ if is_own => return Err(Locked::Keys(keys.len())),
         _ if text.is_empty() => return Err(Locked::Empty),
         _ => {}

@@ -10,7 +10,7 @@ use super::file::ControllerFile;
 use super::keystore::{self, Opening, Purpose};
 use crate::config::read_secret;
 use crate::env::text_file::read_bytes;
-use crate::transport::{Pem, TlsOptions, read_pem};
+use crate::transport::{Pem, TlsOptions};
 
 /// The flags about the certificates of the listener.
 #[derive(Default, clap::Args)]
@@ -183,10 +183,6 @@ impl Store {
             let text = keystore::to_pem(&bytes, &name, &self.opening);
             (bytes, text)
         });
-        match (text, &self.place) {
-            // This names other formats, and their conversion.
-            (Ok(text), Place::File(path)) if text.is_empty() => read_pem(path),
-            (text, _) => text.clone().map_err(|why| io::Error::other(format!("{name}: {why}"))),
-        }
+        text.clone().map_err(|why| io::Error::other(format!("{name}: {why}")))
     }
 }
