@@ -32,15 +32,33 @@ fn framed<const N: usize>(columns: [&str; N], rows: Vec<[String; N]>) -> String 
 }
 
 /// One line for each row, with at least two spaces between cells. A heading is one word.
-fn plain<const N: usize>(columns: [&str; N], mut rows: Vec<[String; N]>) -> String {
-    rows.insert(0, columns.map(|name| name.replace([' ', '-'], "_")));
-    let widths: Vec<_> =
-        (0..N).map(|n| rows.iter().map(|row| row[n].chars().count()).max()).collect();
-    let line = |row: &[String; N]| {
-        let padding = |(cell, width): (&String, &Option<usize>)| {
-            cell.clone() + &" ".repeat(width.unwrap_or(0) + 2 - cell.chars().count())
-        };
-        row.iter().zip(&widths).map(padding).collect::<String>().trim_end().to_owned()
-    };
-    rows.iter().map(line).collect::<Vec<_>>().join("\n")
+fn plain<const N: usize>(columns: [&str; N], rows: Vec<[String; N]>) -> String {
+    let mut table = Table::new();
+    table
+        .load_style(presets::NOTHING)
+        .set_header(columns.map(|name| name.replace([' ', '-'], "_")));
+    for column in table.add_rows(rows).column_iter_mut() {
+        column.set_padding((0, 2));
+    }
+    table.trim_fmt()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn plain_columns_are_two_spaces_apart() {
+        let rows = [["1", "a b c d e", "x"], ["1234", "ü", "-"]].map(|row| row.map(str::to_owned));
+        let expected = "id    that_is    last\n1     a b c d e  x\n1234  ü          -";
+        assert_eq!(plain(["id", "that is", "last"], rows.into()), expected);
+        assert_eq!(plain(["id", "name"], Vec::new()), "id  name");
+    }
+
+    /// Kafka's protocol limits a config value to 32,767 bytes.
+    #[test]
+    fn a_long_cell_stays_on_its_line() {
+        let row = ["a ".repeat(16_384), "b".to_owned()];
+        assert_eq!(plain(["value", "source"], vec![row]).lines().count(), 2);
+    }
 }
