@@ -95,13 +95,13 @@ pub struct Job {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct JobList {
-    /// Whether the cluster has activated a version with jobs.
+    /// Always true.
     pub available: bool,
     /// The unfinished jobs and the latest others, oldest first.
     pub jobs: Vec<Job>,
     /// The brokers that an operator has cordoned.
     pub cordoned_brokers: Vec<BrokerId>,
-    /// Whether healing is on. Absent until the cluster has activated a version with healing.
+    /// Whether healing is on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub healing: Option<bool>,
     /// The brokers that an operator has marked as in maintenance. Absent if empty.

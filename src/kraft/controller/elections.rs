@@ -40,7 +40,7 @@ fn balance_interval(state: &State) -> Option<Duration> {
 /// Pause between two searches for leaderless partitions that allow an unclean election. Kafka's
 /// default is five minutes. It is a second here, because an index makes the search cheap.
 fn unclean_interval(state: &State) -> Option<Duration> {
-    if state.compares_logs() {
+    if state.kafka().is_some() {
         return Some(COMPARING_INTERVAL);
     }
     state.controller_number("unclean.leader.election.interval.ms").map(Duration::from_millis)
@@ -116,11 +116,11 @@ pub(super) async fn elect_unclean_leaders<E: Env>(
             let partitions = total - earlier;
             tracing::warn!(partitions, "unclean elections chose replicas that may lack records");
         }
-        let position = Some((image.state.next_offset(), image.state.active_version()));
+        let position = Some(image.state.next_offset());
         if searched == position {
             continue;
         }
-        if image.state.compares_logs() {
+        if image.state.kafka().is_some() {
             let is_done = Box::pin(comparing.hold(&image.state)).await;
             searched = position.filter(|_| is_done);
             continue;

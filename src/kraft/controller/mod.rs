@@ -93,7 +93,7 @@ enum Request {
     Silences,
     /// Exists only in Kafka mode.
     KafkaHeartbeat(HeartbeatRequest),
-    /// See [`RollCall`]. Version 3.
+    /// See [`RollCall`].
     Beats,
 }
 
@@ -107,7 +107,7 @@ enum Answer {
     Silences(BTreeMap<BrokerId, Duration>),
     /// The leadership has ended, or a change did not succeed in time.
     Failed,
-    /// See [`RollCall`]. Version 3.
+    /// See [`RollCall`].
     Beats(Term, Beats),
 }
 

@@ -27,8 +27,7 @@ impl<E: Env> Controller<E> {
         loop {
             rt::sleep::<E>(SEARCH_INTERVAL).await;
             let _turn = self.0.noting.write().await;
-            let image = node.image().filter(|image| image.state.keeps_leader_notes());
-            let notes = image.map(|image| {
+            let notes = node.image().map(|image| {
                 self.sessions(term, |all| {
                     all.take_notes(expiring(&image.state), rt::now::<E>(), NOTES_MAX)
                 })

@@ -23,7 +23,7 @@ pub(crate) struct RollCall {
 }
 
 impl RollCall {
-    /// Asks the leader for its counts. Needs version 3.
+    /// Asks the leader for its counts.
     pub(crate) async fn listen<E: Env>(
         &mut self,
         node: &Node<E, State>,

@@ -40,7 +40,7 @@ impl<E: Env> Front<E> {
         loop {
             rt::sleep::<E>(INTERVAL).await;
             let (node, now) = (self.service.node(), rt::now::<E>());
-            let Some(view) = node.image().filter(|view| view.state.has_kafka_levels()) else {
+            let Some(view) = node.image().filter(|view| view.state.kafka().is_some()) else {
                 continue;
             };
             if end.replace(view.state.next_offset()) != Some(view.state.next_offset()) {

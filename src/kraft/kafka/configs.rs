@@ -256,7 +256,7 @@ impl<E: Env> Front<E> {
                     check_metrics_request(&changes)
                         .map_err(|it| Fault::new(code::INVALID_REQUEST, it))?;
                 }
-                let change = if call.is_forwarded && self.lead()?.state.guards_configs() {
+                let change = if call.is_forwarded {
                     Command::ForwardConfigs { resource, changes, is_whole }
                 } else {
                     Command::AlterConfigs { resource, changes, is_whole }

@@ -22,7 +22,7 @@ fn examine(
     broker: i32,
     asked: &FetchPartition,
 ) -> Option<(Incarnation, DivergentFetch)> {
-    let kafka = state.kafka().filter(|_| state.compares_logs())?;
+    let kafka = state.kafka()?;
     let rescued = kafka.succession.rescued.filter(|_| state.check_control().is_ok())?;
     let broker_id: BrokerId = checked(broker)?;
     let known = &state.broker(&broker_id.into())?.fields;

@@ -11,7 +11,7 @@ use super::protocol::code;
 use super::protocol::security::acl;
 use super::session::Call;
 use crate::env::Env;
-use crate::kraft::metadata::{Command, ELR_VERSION, UpdateFeature};
+use crate::kraft::metadata::{Command, UpdateFeature};
 use crate::quote::quoted;
 
 fn update(update: &FeatureUpdate) -> Result<UpdateFeature, Fault> {
@@ -42,12 +42,8 @@ impl<E: Env> Front<E> {
         let last: BTreeMap<_, _> =
             request.updates.iter().map(|it| (it.name.as_str(), it)).collect();
         let updated = async {
-            let has_elr = self.lead_for(call, acl::ALTER)?.state.has_kafka_levels();
-            // Kafka's tools turn this feature off in a downgrade, but version 2 does not know it.
-            let updates = last
-                .values()
-                .filter(|it| has_elr || (it.name.as_str(), it.level) != (ELR_VERSION, 0));
-            let updates = updates.map(|it| update(it)).collect::<Result<_, _>>()?;
+            self.lead_for(call, acl::ALTER)?;
+            let updates = last.values().map(|it| update(it)).collect::<Result<_, _>>()?;
             self.write(Command::UpdateFeatures(updates), request.validate_only).await
         };
         let updated = updated.await.map_err(|fault| match fault.code {

@@ -310,8 +310,7 @@ impl<E: Env> Front<E> {
         let Some(running) = running else { return true };
         let text = "gets a snapshot in place of records; restart it, unless it is starting";
         self.warn(Trouble::Snapshot, format_args!("broker {broker} {text}"));
-        !view.state.keeps_leader_notes()
-            || view.state.brokers_to_restart().any(|id| id == running.broker_id)
+        view.state.brokers_to_restart().any(|id| id == running.broker_id)
             || self
                 .service
                 .write_for_kafka(&Command::NoteSnapshot(running.uuid), WriteOptions::default())
@@ -321,7 +320,7 @@ impl<E: Env> Front<E> {
 
     /// Notes an accepted heartbeat, and raises the epoch if `broker` no longer fetches.
     pub(super) async fn recall_stray(&self, broker: i32) {
-        let now = self.leadership().filter(|now| now.is_own && now.view.state.keeps_leader_notes());
+        let now = self.leadership().filter(|now| now.is_own);
         let now =
             now.filter(|now| !checked(broker).is_some_and(|id| now.view.state.has_diverged(id)));
         let is_stray = now.is_some_and(|now| self.strays.beat(broker, now.epoch, rt::now::<E>()));
@@ -388,17 +387,14 @@ fn encode<E: Env>(
     budget: Budget,
 ) -> Option<Vec<u8>> {
     let (mut writer, mut closed) = (BatchWriter::new(long(from), now.epoch), None);
-    // Version 2 has no handback, and keeps its released batches.
-    let is_fixed = now.view.state.has_kafka_levels();
     // An archive may be ahead of this view.
     for (offset, (stamp, record)) in (from.get()..now.view.state.next_offset().get()).zip(records) {
         if closed.is_some_and(|last| budget.is_spent(writer.size(), last != stamp)) {
             break;
         }
         writer.enter_epoch(now.epoch_at(offset)?);
-        let ends_batch = record.ends_batch && is_fixed;
-        writer.push_encoded(&EncodedRecord { ends_batch, ..record }, millis(stamp));
-        closed = (ends_batch || !is_fixed).then_some(stamp);
+        writer.push_encoded(&record, millis(stamp));
+        closed = record.ends_batch.then_some(stamp);
     }
     Some(writer.finish())
 }

@@ -7,8 +7,9 @@ use crate::kraft::metadata::{
 use crate::machine::{Extension, Progress};
 
 pub(super) fn empty() -> State {
-    let (mut state, cluster_id) = (State::new(), KafkaClusterId::of(Uuid::from_u128(7)));
-    let enable = Command::Enable { cluster_id, only_if_unused: true };
+    let mut state = State::new();
+    let cluster_id = KafkaClusterId::of(Uuid::from_u128(7)).to_string();
+    let enable = Command::Found { cluster_id, level: None, only_if_unused: true };
     assert!(matches!(enable.begin(&mut state, Timestamp::from_micros(1)), Progress::Done(Ok(_))));
     state
 }

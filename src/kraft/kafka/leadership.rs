@@ -86,8 +86,7 @@ impl<E: Env> Leadership<E> {
 
     /// The epoch of the record at `offset`. `None` if it is forgotten.
     pub(super) fn epoch_at(&self, offset: u64) -> Option<i32> {
-        let epochs = &self.view.state.kafka()?.epochs;
-        if epochs.are_kept() { epochs.at(offset) } else { Some(self.epoch) }
+        self.view.state.kafka()?.epochs.at(offset)
     }
 
     pub(super) fn current(&self) -> Leader {

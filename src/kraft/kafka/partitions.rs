@@ -173,9 +173,7 @@ impl<E: Env> Front<E> {
             (topics, _) => topics.unwrap_or_default(),
         };
         let compared = &match ready {
-            Ok((view, Election::Unclean)) if view.state.compares_logs() => {
-                Some(Box::pin(self.compare_named(&topics)).await)
-            }
+            Ok((_, Election::Unclean)) => Some(Box::pin(self.compare_named(&topics)).await),
             _ => None,
         };
         let topics =

@@ -131,7 +131,7 @@ impl State {
     }
 
     /// Whether Kafka mode is on, with the commands and levels of version 3.
-    pub(crate) const fn has_kafka_levels(&self) -> bool {
+    pub(super) const fn has_kafka_levels(&self) -> bool {
         self.kafka.is_some() && self.rules.has(Rule::KafkaLevels)
     }
 

@@ -59,7 +59,7 @@ impl<E: Env> Service<E> {
         Ok(ComparedPartitions { asked: state.last_stamp(), all })
     }
 
-    /// Elects the newest logs. `None` if the cluster compares no logs.
+    /// Elects the newest logs. `None` outside Kafka mode, where no logs are compared.
     pub(super) async fn elect_newest(
         &self,
         partitions: &[PartitionKey],
@@ -73,7 +73,7 @@ impl<E: Env> Service<E> {
         }
         let deadline = Deadline::from_now();
         let view = self.read_with_time(Consistency::Linearizable).await?;
-        if !view.state.compares_logs() {
+        if view.state.kafka().is_none() {
             return Ok(None);
         }
         let change =
@@ -114,13 +114,6 @@ impl<E: Env> Service<E> {
             self.read_with_time(Consistency::Linearizable).await?,
             named.keys().copied().collect::<Vec<_>>(),
         );
-        if !view.state.takes_chosen_leaders() {
-            return Err(ProposeError::TooNew {
-                needed: 4,
-                active: view.state.active_version().machine,
-            }
-            .into());
-        }
         view.state.check_arrivals()?;
         keys.iter().try_for_each(|key| check_known(&view.state, key))?;
         let ComparedPartitions { asked, all } = self.compare_partitions(&view, &keys).await?;

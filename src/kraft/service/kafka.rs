@@ -77,12 +77,9 @@ impl<E: Env> Service<E> {
         // A new cluster has no permanent id before its first command, and then takes its own id.
         let status = self.node().status();
         let chosen = status.permanent_id.or(status.cluster_id).map(KafkaClusterId::of);
-        let text = cluster_id.or(chosen.map(|id| id.to_string())).ok_or(ReadError::Starting)?;
-        Ok(match (text.parse(), level) {
-            // Version 2 has only this command.
-            (Ok(cluster_id), None) => Command::Enable { cluster_id, only_if_unused },
-            _ => Command::Found { cluster_id: text, level, only_if_unused },
-        })
+        let cluster_id =
+            cluster_id.or(chosen.map(|id| id.to_string())).ok_or(ReadError::Starting)?;
+        Ok(Command::Found { cluster_id, level, only_if_unused })
     }
 
     /// Makes `change`, or only checks it.
@@ -130,11 +127,7 @@ impl<E: Env> Service<E> {
         if let Some(session) = &mut broker.session {
             session.replaces = replaces;
         }
-        let change = if state.has_kafka_levels() {
-            Command::Register { broker, previous_epoch }
-        } else {
-            Command::Trusted(Change::RegisterBroker(broker))
-        };
+        let change = Command::Register { broker, previous_epoch };
         self.write_for_kafka(&change, WriteOptions::default()).await
     }
 

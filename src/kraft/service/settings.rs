@@ -11,8 +11,6 @@ use crate::kraft::metadata::{
     ConfigResource, GuardRailsChange, Incarnation, Record, RegisterProducer, Rejection,
     RejectionCode, ResourceName, ResourceType, UpdateFeature,
 };
-use crate::machine::Extension;
-use crate::node::{Consistency, ProposeError};
 use crate::quote::quoted;
 
 /// The topic or broker with this name.
@@ -66,7 +64,7 @@ impl<E: Env> Service<E> {
         self.write(Change::AlterConfigs(AlterConfigs { resource, changes }), options).await
     }
 
-    /// Changes the limits for changes of topics. Needs version 3.
+    /// Changes the limits for changes of topics.
     ///
     /// # Errors
     ///
@@ -81,15 +79,7 @@ impl<E: Env> Service<E> {
                 "send at least one of minReplicationFactor, maxPartitions, protect and unprotect";
             return Err(ServiceError::Invalid(reason.to_owned()));
         }
-        let change = Command::AlterGuardRails(change);
-        if options.validate_only {
-            let view = self.read_with_time(Consistency::Linearizable).await?;
-            let (needed, active) = (change.version(), view.state.active_version().machine);
-            if active < needed {
-                return Err(ProposeError::TooNew { needed, active }.into());
-            }
-        }
-        self.write_for_kafka(&change, options).await.map(drop)
+        self.write_for_kafka(&Command::AlterGuardRails(change), options).await.map(drop)
     }
 
     /// Sets the level of a feature.

@@ -5,7 +5,7 @@ use super::{Service, ServiceError};
 use crate::audit::{Line, Visit};
 use crate::env::Env;
 use crate::http::Problem;
-use crate::kraft::metadata::{Command, Outcome, Record, Signed, State, Timestamp};
+use crate::kraft::metadata::{Command, Outcome, Record, Signed, State};
 use crate::machine::IdempotencyKey;
 use crate::node::{ProposeError, warrant};
 
@@ -59,16 +59,9 @@ impl<E: Env> Service<E> {
         deadline: &Deadline<E>,
     ) -> Result<Outcome, ProposeError> {
         let node = self.node();
-        // A node learns the version of its cluster with the first command.
-        let may_sign = node
-            .image()
-            .is_none_or(|it| it.state.keeps_history() || it.state.last_stamp() == Timestamp::ZERO);
-        if let Some(visit) = visit.filter(|_| may_sign) {
+        if let Some(visit) = visit {
             let signed = Signed(command, &visit.author);
-            match node.propose_extension(&signed, key.clone(), deadline.left()).await {
-                Err(ProposeError::TooNew { .. }) => {}
-                outcome => return outcome,
-            }
+            return node.propose_extension(&signed, key, deadline.left()).await;
         }
         match command {
             // Without an author, a change is stored bare.

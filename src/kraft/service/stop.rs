@@ -42,15 +42,8 @@ impl<E: Env> Service<E> {
     /// See [`ServiceError`].
     pub async fn can_stop(&self, question: &StopQuestion) -> Result<StopAnswer, ServiceError> {
         let view = self.read_with_time(Consistency::Linearizable).await?;
-        // The leader may run an earlier release, which does not count heartbeats.
-        let counts_beats = view.state.keeps_leader_notes();
-        let mut answer = self.judge_stop(view, question, BTreeSet::new()).await?;
-        if !counts_beats {
-            let warning = "a broker that has just died still counts as in sync, until `yakt upgrade` \
-                           activates the newest version";
-            answer.warnings.push(warning.to_owned());
-        }
-        if !answer.can_stop || !counts_beats {
+        let answer = self.judge_stop(view, question, BTreeSet::new()).await?;
+        if !answer.can_stop {
             return Ok(answer);
         }
         let (mut call, end) = (RollCall::default(), rt::now::<E>() + ROLL_CALL_LIMIT);

@@ -38,10 +38,10 @@ pub mod names;
 mod own_ballot;
 mod peer;
 mod peers;
+#[cfg(test)]
+mod pinned_bytes;
 mod pipeline;
 mod receiving;
-#[cfg(test)]
-mod released;
 pub mod server;
 mod slots;
 

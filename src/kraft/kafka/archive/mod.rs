@@ -69,7 +69,7 @@ const DISK_LIMIT: Duration = Duration::from_secs(10);
 /// Asks a member for its [published](Archive::publish) options.
 pub(super) const PROFILE_REQUEST: &[u8] = b"the profile of this node";
 
-/// Asks a member for the faults that it has found. Version 4. Every other request is an offset.
+/// Asks a member for the faults that it has found. Every other request is an offset.
 pub(super) const NEWS_REQUEST: &[u8] = b"the news of this node";
 
 /// The answers to these two requests.

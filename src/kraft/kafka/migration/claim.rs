@@ -89,9 +89,7 @@ impl<E: Env> Turn<'_, E> {
         let readings = self.front.sight.lock().seals.readings(claim.epoch).cloned();
         let read = readings.into_iter().flatten().filter(|it| it.1 == Reading::Read);
         let read: Vec<BrokerId> = read.map(|it| it.0).collect();
-        if self.look(State::proves_takeovers) {
-            self.take(Switch::Prove(read)).await?;
-        }
+        self.take(Switch::Prove(read)).await?;
         self.take(Switch::Lead).await
     }
 

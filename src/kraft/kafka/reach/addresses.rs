@@ -91,10 +91,10 @@ impl<E: Env> Front<E> {
         });
     }
 
-    /// The nodes that this one tries. Release 0.4.0 would not confirm its address.
+    /// The nodes that this one tries.
     pub(super) fn targets(&self) -> Vec<(NodeId, String)> {
         let node = self.service.node();
-        let Some(view) = node.image().filter(|it| it.state.proves_takeovers()) else {
+        let Some(view) = node.image() else {
             return Vec::new();
         };
         let (leads, leader) = (node.leading_term().is_some(), node.known_leader().map(|it| it.0));

@@ -1,4 +1,4 @@
-//! Whether brokers can reach the nodes at their advertised addresses. Version 4.
+//! Whether brokers can reach the nodes at their advertised addresses.
 //!
 //! A wrong address does no harm until its node leads. That leader hears no heartbeat, and would fence
 //! every broker.

@@ -23,7 +23,7 @@ use crate::raft::{NodeId, Term};
 /// Whether the brokers are expected at the leader. During a switch and after a restore, their silence has
 /// other causes and other rules.
 fn expects_brokers(state: &State) -> bool {
-    let Some(kafka) = state.kafka().filter(|_| state.proves_takeovers()) else { return false };
+    let Some(kafka) = state.kafka() else { return false };
     let is_late = |it: &RegisterBrokerRecord| {
         it.is_active()
             && (kafka.is_lost(it.broker_epoch)

@@ -44,7 +44,7 @@ pub(super) fn distant_default(name: &str, value: &str) -> Option<u64> {
 
 impl State {
     /// Whether the tables and the rules of Kafka mode apply.
-    pub(crate) const fn guards_configs(&self) -> bool {
+    pub(in crate::kraft::metadata) const fn guards_configs(&self) -> bool {
         self.kafka.is_some() && self.rules.has(Rule::SafeConfigs)
     }
 

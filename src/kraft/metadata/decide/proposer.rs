@@ -3,7 +3,6 @@
 use super::decide_plain;
 use super::step::Step;
 use crate::codec::encode_versioned;
-use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
     BrokerId, BrokerRef, Change, CreatePartitions, CreateTopic, Layout, State,
 };
@@ -23,12 +22,8 @@ impl State {
     /// Returns `None` in these cases, and the caller then proposes `change` itself:
     ///
     /// - `change` leaves no choice of brokers to the cluster, or this state refuses it.
-    /// - Version 1 of the machine is active.
     /// - The assignments do not fit into a command, or take too long to compute without a pause.
     pub fn placed(&self, change: &Change, seed: u64) -> Option<Change> {
-        if !self.rules.has(Rule::SpreadPlacement) {
-            return None;
-        }
         let placed = match change {
             Change::CreateTopic(topic) => {
                 let Some(Layout::Counts { partitions, replication_factor, .. }) = topic.layout

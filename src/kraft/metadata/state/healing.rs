@@ -9,7 +9,6 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{Jobs, State};
-use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{BrokerId, Harm, HealSettings, JobPace, Timestamp, named};
 
 /// A restart for an upgrade, or of a whole machine, is shorter than this.
@@ -105,11 +104,6 @@ impl Jobs {
 }
 
 impl State {
-    /// Whether the active version has healing, and goals with a scope.
-    pub(crate) const fn can_heal(&self) -> bool {
-        self.rules.has(Rule::Healing)
-    }
-
     pub(crate) fn healing(&self) -> &Healing {
         &self.jobs.healing
     }

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{Healing, State};
-use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
     BrokerId, ConfigValue, JobGoal, JobOutlook, PartitionId, PartitionRecord, Timestamp, TopicName,
     Uuid,
@@ -173,11 +172,6 @@ impl Jobs {
 }
 
 impl State {
-    /// Whether the active version has the commands for jobs.
-    pub(crate) const fn keeps_jobs(&self) -> bool {
-        self.rules.has(Rule::Jobs)
-    }
-
     pub(crate) fn jobs(&self) -> &Jobs {
         &self.jobs
     }

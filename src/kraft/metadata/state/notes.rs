@@ -8,7 +8,6 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::State;
-use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
     BrokerId, BrokerStatus, Fallbacks, GuardRails, GuardRailsChange, Incarnation, RecordOffset,
     Timestamp, Uuid,
@@ -42,11 +41,6 @@ pub(super) struct Notes {
 }
 
 impl State {
-    /// Whether the active version has the commands for notes.
-    pub(crate) const fn keeps_leader_notes(&self) -> bool {
-        self.rules.has(Rule::LeaderNotes)
-    }
-
     pub(crate) fn fallbacks(&self) -> &Fallbacks {
         &self.notes.fallbacks
     }

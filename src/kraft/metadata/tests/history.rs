@@ -168,5 +168,5 @@ fn an_earlier_version_keeps_no_history() {
     let mut cluster = Cluster::default().at_version(2);
     cluster.register(1, 1);
     let page = cluster.page(&HistoryQuery::default());
-    assert!(page.entries.is_empty() && !page.recording);
+    assert!(page.entries.is_empty());
 }

@@ -55,7 +55,7 @@ pub struct HistoryPage {
     pub entries: Vec<HistoryEntry>,
     /// The `before` of the next page, if there is one.
     pub next: Option<u64>,
-    /// False until the cluster has activated version 3 of the metadata.
+    /// Always true.
     pub recording: bool,
     /// The time of the newest entry that was dropped for lack of room, if any was.
     pub complete_since: Option<Timestamp>,
@@ -215,7 +215,7 @@ impl State {
         Ok(HistoryPage {
             entries: entries.collect(),
             next: (found.len() > limit).then(|| found[limit - 1].0.stamp.micros()),
-            recording: self.keeps_history(),
+            recording: true,
             complete_since,
         })
     }

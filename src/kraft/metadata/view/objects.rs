@@ -3,7 +3,6 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::{ElectionCounts, Slot, State};
 use crate::kraft::metadata::{
     BrokerId, BrokerRef, BrokerStatus, ConfigRecord, Election, FeatureLevelRecord, PartitionId,
@@ -157,15 +156,14 @@ impl State {
     /// Finds the leaderless partitions for which the controller holds an election by itself.
     /// Yields `None` in between, like [`unbalanced_partitions`](Self::unbalanced_partitions).
     pub(crate) fn unclean_candidates(&self) -> impl Iterator<Item = Option<(Uuid, PartitionId)>> {
-        let is_due = self.rules.has(Rule::PeriodicElections);
-        let active = self.brokers().filter(move |broker| is_due && broker.fields.is_active());
+        let active = self.brokers().filter(|broker| broker.fields.is_active());
         active.map(|broker| broker.fields.broker_id).flat_map(move |id| {
             self.partitions.leaderless_of(id).map(move |slot| {
                 let row = self.partitions.row(slot);
                 // A partition with several active replicas is found only through the first one.
                 let first = row.lists().all.iter().find(|id| self.can_lead(row, **id));
                 let is_due = || {
-                    if self.compares_logs() {
+                    if self.kafka.is_some() {
                         self.vacancy_in(slot).is_some_and(|it| it.mandate.is_some())
                     } else {
                         self.may_elect_uncleanly(row)

@@ -56,14 +56,9 @@ impl Vacancy {
 }
 
 impl State {
-    /// Whether the active version has the command that names the winners of elections.
-    pub(crate) const fn takes_chosen_leaders(&self) -> bool {
-        self.rules.has(Rule::ComparedLogs)
-    }
-
-    /// Whether the elections that may lose messages wait for that command.
-    pub(crate) const fn compares_logs(&self) -> bool {
-        self.kafka.is_some() && self.takes_chosen_leaders()
+    /// Whether the elections that may lose messages wait for the command that names their winners.
+    pub(in crate::kraft::metadata) const fn compares_logs(&self) -> bool {
+        self.kafka.is_some() && self.rules.has(Rule::ComparedLogs)
     }
 
     /// `None` if the partition is unknown, or has a leader.

@@ -10,7 +10,7 @@
 //! unknown, and the machine checks each of its moves against the operator's latest word.
 
 use self::review::{Decision, Review};
-use super::jobs::{check_version, checked};
+use super::jobs::checked;
 use super::plans::BRIEF_PATIENCE;
 use super::{Service, ServiceError, WriteOptions};
 use crate::env::Env;
@@ -86,7 +86,6 @@ impl<E: Env> Service<E> {
         consistency: Consistency,
     ) -> Result<HealingStatus, ServiceError> {
         let (trial, view) = (settings(trial)?, self.read_with_time(consistency).await?);
-        check_version(&view.state)?;
         let (now, mut healing) = (view.state.last_stamp(), view.state.healing().clone());
         let enabled = healing.is_on;
         healing.alter(&trial, now);
@@ -121,9 +120,6 @@ impl<E: Env> Service<E> {
         if settings == HealSettings::default() {
             let reason = "enabled: send it, or another setting of healing";
             return Err(ServiceError::Invalid(reason.to_owned()));
-        }
-        if options.validate_only {
-            check_version(&self.read_with_time(Consistency::Linearizable).await?.state)?;
         }
         let change = Command::Job(JobChange::Heal(HealChange::Alter(settings)));
         self.write_for_kafka(&change, options).await.map(drop)

@@ -230,9 +230,7 @@ impl<E: Env> Driver<'_, E> {
             (outlook.reason, outlook.is_blocked) =
                 (Some(format!("healing holds back: {hold}")), false);
         }
-        // Version 3 cannot store the number.
-        let is_counted = self.leader.node.image().is_some_and(|it| it.state.can_heal());
-        let crowded = moves.iter().filter(|it| it.fewer_racks && is_counted).count();
+        let crowded = moves.iter().filter(|it| it.fewer_racks).count();
         outlook.fewer_racks = job.outlook.fewer_racks + crowded as u64;
         // The machine keeps the outlook only of a running job.
         if moves.is_empty() && (outlook == job.outlook || !job.is_running()) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::deadline::Deadline;
 use super::plans::BRIEF_PATIENCE;
-use super::{Service, ServiceError, View, WriteOptions};
+use super::{Service, ServiceError, WriteOptions};
 use crate::env::Env;
 use crate::kraft::api::{
     AlterJobRequest, CordonBrokersRequest, Job, JobKind, JobList, MovePlan, REPLAN_AFTER_MS_MAX,
@@ -16,7 +16,6 @@ use crate::kraft::metadata::{
     BrokerId, Command, JobChange, JobGoal, JobPace, JobScope, Rejection, RejectionCode, ScopedGoal,
     State, StoredJob,
 };
-use crate::machine::Replicated;
 use crate::node::{Consistency, ProposeError, ReadError};
 
 pub(super) mod drive;
@@ -52,12 +51,6 @@ pub(super) fn checked(pace: JobPace) -> Result<JobPace, ServiceError> {
     }
 }
 
-/// Healing and scopes need version 4.
-pub(super) fn check_version(state: &Replicated<State>) -> Result<(), ProposeError> {
-    let active = state.active_version().machine;
-    if state.can_heal() { Ok(()) } else { Err(ProposeError::TooNew { needed: 4, active }) }
-}
-
 /// An operator's goal with a scope.
 fn scoped_goal(scope: JobScope, brokers: &[BrokerId]) -> Result<JobGoal, ServiceError> {
     let brokers = match scope {
@@ -73,7 +66,7 @@ fn scoped_goal(scope: JobScope, brokers: &[BrokerId]) -> Result<JobGoal, Service
     Ok(JobGoal::Scoped(ScopedGoal { scope, brokers, is_automatic: false }))
 }
 
-fn goal_of(state: &Replicated<State>, request: &StartJobRequest) -> Result<JobGoal, ServiceError> {
+fn goal_of(state: &State, request: &StartJobRequest) -> Result<JobGoal, ServiceError> {
     let StartJobRequest { kind, brokers, cordon, topic, replication_factor, .. } = request;
     let brokers = brokers.as_deref().unwrap_or_default();
     if *kind != JobKind::Drain && (!brokers.is_empty() || *cordon == Some(true)) {
@@ -91,7 +84,6 @@ fn goal_of(state: &Replicated<State>, request: &StartJobRequest) -> Result<JobGo
                 "scope: racks belongs to a rebalance, and the others to a drain without cordon",
             );
         }
-        check_version(state)?;
         return scoped_goal(scope, brokers);
     }
     match (kind, topic, *replication_factor) {
@@ -139,10 +131,10 @@ impl<E: Env> Service<E> {
         }
         let cordoned_brokers = state.cordoned_brokers().collect();
         Ok(JobList {
-            available: state.keeps_jobs(),
+            available: true,
             jobs,
             cordoned_brokers,
-            healing: state.can_heal().then(|| state.healing().is_on),
+            healing: Some(state.healing().is_on),
             maintenance_brokers: state.healing().maintenance.iter().copied().collect(),
         })
     }
@@ -160,7 +152,7 @@ impl<E: Env> Service<E> {
         let StartJobRequest { max_moves, throttle, replan_after_ms, cordon, .. } = request;
         let pace = checked(JobPace { max_moves, throttle, replan_after_ms })?;
         let deadline = Deadline::from_now();
-        let goal = goal_of(&self.read_for_jobs().await?.state, &request)?;
+        let goal = goal_of(&self.read_with_time(Consistency::Linearizable).await?.state, &request)?;
         let change = JobChange::Start { goal: goal.clone(), pace, cordon: cordon == Some(true) };
         let is_meant = |_, job: &StoredJob| {
             job.topic == request.topic && (job.topic.is_some() || job.goal == goal)
@@ -205,20 +197,8 @@ impl<E: Env> Service<E> {
         options: WriteOptions,
     ) -> Result<(), ServiceError> {
         let (brokers, is_cordoned) = (broker_set(&request.brokers)?, request.cordoned);
-        if options.validate_only {
-            self.read_for_jobs().await?;
-        }
         let change = Command::Job(JobChange::Cordon { brokers, is_cordoned });
         self.write_for_kafka(&change, options).await.map(drop)
-    }
-
-    async fn read_for_jobs(&self) -> Result<View<E>, ServiceError> {
-        let view = self.read_with_time(Consistency::Linearizable).await?;
-        if !view.state.keeps_jobs() {
-            let active = view.state.active_version().machine;
-            return Err(ProposeError::TooNew { needed: 3, active }.into());
-        }
-        Ok(view)
     }
 
     /// Makes `change`, and describes the newest job at that time that `is_meant`.
@@ -230,7 +210,7 @@ impl<E: Env> Service<E> {
         is_meant: impl Fn(u64, &StoredJob) -> bool,
     ) -> Result<Job, ServiceError> {
         let (view, stamp, previewed) = if options.validate_only {
-            let view = self.read_for_jobs().await?;
+            let view = self.read_with_time(Consistency::Linearizable).await?;
             let stamp = view.state.last_stamp();
             let jobs = view.state.preview_jobs(stamp, &change)?;
             (view, stamp, Some(jobs))

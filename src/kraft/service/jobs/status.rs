@@ -7,7 +7,6 @@ use crate::metrics::Scrape;
 pub(super) fn described(state: &State, id: u64, job: &StoredJob) -> Job {
     let (kind, brokers, replication_factor) = match &job.goal {
         JobGoal::Drain(brokers) => (JobKind::Drain, brokers.iter().copied().collect(), None),
-        // Clients of release 0.4.0 can read no further kind.
         JobGoal::Scoped(it) if !it.brokers.is_empty() => {
             (JobKind::Drain, it.brokers.iter().copied().collect(), None)
         }

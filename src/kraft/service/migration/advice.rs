@@ -5,11 +5,6 @@ use crate::kraft::metadata::{BrokerId, State};
 
 /// The reasons why a takeover that leads will not complete without the operator.
 pub(super) fn dead_end(state: &State, report: Option<&Report>) -> Option<String> {
-    if !state.proves_takeovers() && !state.unproven_voters().is_empty() {
-        let text =
-            "an old controller may have missed the seal; the nodes check that after `yakt upgrade`";
-        return Some(text.to_owned());
-    }
     let stranded = report.and_then(|it| it.details.stranded.as_deref());
     let overdue =
         state.unarrived_brokers().filter(|id| stranded.is_some() || !state.is_absent(*id));

@@ -237,9 +237,6 @@ impl<E: Env> Service<E> {
             self.read(Consistency::Linearizable).await?
         };
         mode(&view.state)?;
-        if !view.state.keeps_leader_notes() {
-            return Err(ProposeError::TooNew { needed: 3, active: 2 }.into());
-        }
         Ok(view)
     }
 
@@ -321,12 +318,8 @@ impl<E: Env> Service<E> {
         consistency: Consistency,
         deadline: &Deadline<E>,
     ) -> Option<Report> {
-        let mut report = if state.proves_takeovers() {
-            self.ask_for_report(state, consistency, deadline).await
-        } else {
-            self.leaders_report(state, consistency, deadline).await
-        };
-        // The leader learns of this node's settings late, and only from version 4 on.
+        let mut report = self.ask_for_report(state, consistency, deadline).await;
+        // The leader learns of this node's settings late.
         for line in self.0.duties.report(state)?.details.bad_settings {
             report.get_or_insert_default().details.bad_settings.insert(line);
         }
@@ -341,7 +334,7 @@ impl<E: Env> Service<E> {
     ) -> Option<Report> {
         let turn = state.kafka()?.succession.turn;
         let limit = if consistency == Consistency::Stale { STALE_LIMIT } else { Duration::MAX };
-        let asking = preflight::report(self.node(), state, deadline.left().min(limit));
+        let asking = preflight::report(self.node(), deadline.left().min(limit));
         Box::pin(asking).await.filter(|it| it.turn == turn)
     }
 

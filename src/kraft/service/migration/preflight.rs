@@ -1,7 +1,6 @@
 //! The questions that any node asks the leader's listener for Kafka.
 //!
-//! Only that listener talks to Kafka's controllers. Nodes ask only while version 3 is active, so no
-//! earlier release gets a question.
+//! Only that listener talks to Kafka's controllers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
@@ -47,12 +46,13 @@ pub(crate) enum MigrationRequest {
 /// The result of the checks before a step.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Verdict {
+    /// Only the leader of a cluster below version 4 answers so. The variant keeps its number.
     Take(Switch),
     /// Each names its repair.
     Obstacles(Vec<String>),
     /// The phase has changed, or the leader is too new to judge.
     Later,
-    /// Like `Take`, with the dangers that the operator should know. Version 4.
+    /// The step, with the dangers that the operator should know.
     Warn(Switch, Vec<String>),
 }
 
@@ -69,12 +69,12 @@ pub(crate) struct Report {
     pub(crate) running: Vec<BrokerId>,
     /// The signposts that each broker needs, if its settings are known.
     pub(crate) needs: BTreeMap<BrokerId, Vec<BrokerId>>,
-    /// Release 0.4.0 cannot read them, so they travel beside the report.
+    /// They travel beside the report, whose bytes are closed.
     #[serde(skip)]
     pub(crate) details: Details,
 }
 
-/// The observations that other nodes get from version 4 on. Each text names its repair.
+/// Further observations of the leader. Each text names its repair.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Details {
     /// The signposts that answer, but fetch nothing.
@@ -92,9 +92,10 @@ pub(crate) struct Details {
 
 #[derive(Serialize, Deserialize)]
 enum Question {
+    /// Only a node below version 4 asks so. The variant keeps its number.
     Report,
     Verdict(u64, MigrationRequest),
-    /// The report, and its details. Version 4.
+    /// The report, and its details.
     Details,
 }
 
@@ -197,15 +198,7 @@ impl Question {
 }
 
 /// `None` if no leader answers within `limit`.
-pub(super) async fn report<E: Env>(
-    node: &Node<E, State>,
-    state: &State,
-    limit: Duration,
-) -> Option<Report> {
-    if !state.proves_takeovers() {
-        return decode_versioned(&node.ask_leader(Question::Report.encoded(), limit).await.ok()?)
-            .ok()?;
-    }
+pub(super) async fn report<E: Env>(node: &Node<E, State>, limit: Duration) -> Option<Report> {
     let answer = node.ask_leader(Question::Details.encoded(), limit).await.ok()?;
     let (report, details) = decode_versioned::<Option<(Report, Details)>>(&answer).ok()??;
     Some(Report { details, ..report })

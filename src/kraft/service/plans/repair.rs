@@ -80,7 +80,7 @@ impl<E: Env> Service<E> {
             return Ok(RepairAnswer::default());
         }
         let choices = chosen.iter().map(|(choice, _)| choice.clone());
-        let change = if view.state.compares_logs() {
+        let change = if view.state.kafka().is_some() {
             Command::InstallLeaders(ChosenLeaders {
                 cause: ElectionCause::Repair,
                 asked: request.offset,

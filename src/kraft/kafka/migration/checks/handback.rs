@@ -92,10 +92,8 @@ impl<E: Env> Front<E> {
         state: &State,
         chosen: impl Fn(BrokerId) -> bool,
     ) -> Vec<BrokerId> {
-        let (own, unproven) = (
-            state.kafka().filter(|_| state.proves_takeovers()).map(|it| &it.succession),
-            state.unproven_voters(),
-        );
+        let own = state.kafka().map(|it| &it.succession);
+        let unproven = state.unproven_voters();
         let mut voters =
             own.map(|it| [&it.voters[..], &it.takeover.retired].concat()).unwrap_or_default();
         voters.retain(|it| unproven.contains(&it.id) && chosen(it.id));

@@ -208,8 +208,7 @@ impl<E: Env> Front<E> {
     /// Stores the fallbacks if they have changed. Returns whether the state has them now.
     pub(super) async fn adopt_settings(&self) -> bool {
         let node = self.service.node();
-        let view = node.image().filter(|it| it.state.keeps_leader_notes());
-        let Some((term, view)) = node.leading_term().zip(view) else { return false };
+        let Some((term, view)) = node.leading_term().zip(node.image()) else { return false };
         let fallbacks = self.fallbacks(&view.state);
         if fallbacks == *view.state.fallbacks() {
             return true;

@@ -156,11 +156,7 @@ impl<E: Env> Preflight for Front<E> {
             let step = self.check(&view.state, kafka, request, &mut found).await;
             let obstacles = found.lines();
             if obstacles.is_empty() {
-                return if view.state.proves_takeovers() {
-                    Verdict::Warn(step, found.warnings)
-                } else {
-                    Verdict::Take(step)
-                };
+                return Verdict::Warn(step, found.warnings);
             }
             if (found.are_lasting || has_settled) && current().is_some() {
                 return Verdict::Obstacles(obstacles);

@@ -47,12 +47,6 @@ impl<E: Env> Front<E> {
                 "no other node has tried its Kafka address yet; wait",
             );
         }
-        if !state.proves_takeovers() {
-            found.lasting(
-                Cluster,
-                ["the active version cannot prove a takeover; run `yakt upgrade`"],
-            );
-        }
         if state.kafka_position().end == 0 {
             return found.passing(Cluster, "the shadow has no record yet; check --kafka-shadow");
         }

@@ -65,9 +65,7 @@ impl<E: Env> Turn<'_, E> {
             self.front.sight.lock().seals.paused.clear();
             rt::sleep::<E>(INTERVAL).await;
             // A new epoch would hide a rival from the brokers that have followed it.
-            let is_free = |state: &State| {
-                state.proves_takeovers() && state.kafka().is_some_and(|it| !it.succession.is_muted)
-            };
+            let is_free = |state: &State| state.kafka().is_some_and(|it| !it.succession.is_muted);
             if !self.look(is_free) || self.rival().is_some() {
                 continue;
             }

@@ -40,7 +40,7 @@ impl Epochs {
     }
 
     /// Whether each offset keeps its epoch.
-    pub(crate) fn are_kept(&self) -> bool {
+    pub(in crate::kraft::metadata) fn are_kept(&self) -> bool {
         !self.starts.is_empty()
     }
 

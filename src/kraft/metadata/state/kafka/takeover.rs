@@ -65,11 +65,6 @@ pub(crate) const fn seal_end(tail: Position) -> u64 {
 }
 
 impl State {
-    /// Whether the active version has the steps that prove a takeover.
-    pub(crate) const fn proves_takeovers(&self) -> bool {
-        self.rules.has(Rule::ProvenTakeovers)
-    }
-
     pub(crate) fn takeover(&self) -> Option<&Takeover> {
         Some(&self.kafka()?.succession.takeover)
     }
