@@ -132,4 +132,4 @@ pub use self::{app::App, remote::Remote};
 
 #[cfg(feature = "metadata")]
 #[doc(no_inline)]
-pub use self::kraft::{api, client, controller, metadata};
+pub use self::kraft::{api, client, metadata};

@@ -15,10 +15,6 @@ use crate::machine::Machine;
 use crate::node::{AnyNode, Node, RunError};
 use crate::transport::{TlsMode, is_exposed};
 
-#[cfg(feature = "metadata")]
-#[doc(no_inline)]
-pub use crate::kraft::{run, run_on};
-
 /// Longest time that the HTTP server may take to stop after the node.
 const DRAIN_LIMIT: Duration = Duration::from_secs(5);
 

@@ -7,7 +7,7 @@
 //! Within a folder, imports between modules must not form a cycle. A module and its submodules
 //! count as one unit, so they may import each other. Tests may import everything.
 //!
-//! [`RELEASED`] lists the only exceptions. The simulator's `compat` is above its map, so no module
+//! The simulator's `compat` is above its map, so no module
 //! may import it.
 
 #![expect(clippy::disallowed_methods, reason = "it reads the source code")]
@@ -18,17 +18,6 @@ use std::path::{Path, PathBuf};
 
 /// The heading of the map in a `lib.rs`.
 const MAP: &str = "//! # A map of the code";
-
-/// The items of an upper layer that release 0.1.0 offers in a lower one: the default of `Node<E>`,
-/// and five re-exports. No other module may use them at these paths.
-const RELEASED: [(&str, &str); 6] = [
-    ("node::default_machine", "kraft::metadata::State"),
-    ("http", "kraft::http::Node"),
-    ("http", "kraft::http::openapi"),
-    ("http", "kraft::http::router"),
-    ("server", "kraft::run"),
-    ("server", "kraft::run_on"),
-];
 
 /// A module, identified by its path from the crate's root.
 type Module = Vec<String>;
@@ -73,16 +62,7 @@ impl Code {
                 "{module:?} names {path:?}, which does not begin with a module of the crate"
             );
         }
-        let mut paths: BTreeSet<_> =
-            paths.iter().filter_map(|path| absolute(module, path)).collect();
-        for (lower, item) in RELEASED {
-            let old = format!("{lower}::{}", item.rsplit("::").next().unwrap_or_default());
-            assert!(
-                paths.iter().all(|path| path.join("::") != old),
-                "{module:?} names {old}; use {item}"
-            );
-            paths.retain(|path| module.join("::") != lower || path.join("::") != item);
-        }
+        let paths = paths.iter().filter_map(|path| absolute(module, path)).collect();
         self.modules.insert(module.to_vec(), paths);
     }
 

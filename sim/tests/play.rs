@@ -11,7 +11,7 @@ use axum::middleware::{self, Next};
 use axum::response::Response;
 use hyper::StatusCode;
 use serde_json::json;
-use yakt::http::Node;
+use yakt::kraft::service::Node;
 use yakt::raft::NodeId;
 
 use yakt::env::rt;
@@ -96,7 +96,7 @@ fn a_fault_at_a_step_happens_only_if_a_node_takes_the_step() {
 fn a_healed_node_that_does_not_serve_is_caught() {
     let without_routes = |node: Node<SimEnv>| match node.id() {
         4 => axum::Router::new(),
-        _ => yakt::http::router(node),
+        _ => yakt::kraft::http::router(node),
     };
     let system = MetadataService::with_routes(Arc::new(without_routes));
     let Violation { broken, what, .. } = violation(verdict_of(system, vec![]));
@@ -214,7 +214,7 @@ fn a_snapshot_of_the_wrong_kind_is_caught_by_the_ten_minutes_scenario() {
             *answer.status_mut() = head.status;
             answer
         };
-        yakt::http::router(node).layer(middleware::from_fn(wrong))
+        yakt::kraft::http::router(node).layer(middleware::from_fn(wrong))
     });
     assert!(what.ends_with("s ago gets a complete snapshot"), "{what}");
 }
@@ -235,7 +235,7 @@ fn an_election_in_a_healthy_cluster_is_caught() {
                 next.run(request).await
             }
         };
-        yakt::http::router(node).layer(middleware::from_fn(elect))
+        yakt::kraft::http::router(node).layer(middleware::from_fn(elect))
     });
     assert_eq!(what, "stability: a healthy cluster elected a new leader");
 }

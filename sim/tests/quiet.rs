@@ -8,7 +8,7 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use hyper::{Method, StatusCode};
 use yakt::env::rt;
-use yakt::http::Node;
+use yakt::kraft::service::Node;
 use yakt::node::REQUEST_DEADLINE;
 use yakt_sim::SimEnv;
 use yakt_sim::metadata::{MetadataService, Routes};
@@ -57,12 +57,12 @@ where
                 change(node, method, next.run(request).await).await
             }
         };
-        yakt::http::router(node).layer(middleware::from_fn(layer))
+        yakt::kraft::http::router(node).layer(middleware::from_fn(layer))
     })
 }
 
 fn sound() -> Routes {
-    Arc::new(yakt::http::router::<SimEnv>)
+    Arc::new(yakt::kraft::http::router::<SimEnv>)
 }
 
 #[test]

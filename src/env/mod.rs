@@ -72,9 +72,6 @@ pub use text_file::read_text;
 pub use tokio_env::TokioEnv;
 pub use usage::Usage;
 
-#[doc(hidden)]
-pub use self::{TaskWorker as TaskLane, Worker as Lane};
-
 /// A connected, ordered, reliable byte stream: a TCP connection or its simulation.
 pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send + Sync + 'static {}
 
@@ -225,12 +222,6 @@ pub trait Env: Clone + Debug + Send + Sync + 'static {
     fn disk_space(&self, dir: &Path) -> Option<DiskSpace> {
         let _ = dir;
         None
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `worker`")]
-    fn lane(&self, name: &str) -> io::Result<Self::Worker> {
-        self.worker(name)
     }
 }
 

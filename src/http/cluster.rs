@@ -48,7 +48,7 @@ use crate::node::{ClusterStatus, Download, Node, SeenElection};
 struct Description;
 
 /// The description of [`cluster_routes`], to be merged with a service's own `utoipa` document.
-pub fn cluster_description() -> utoipa::openapi::OpenApi {
+pub(crate) fn cluster_description() -> utoipa::openapi::OpenApi {
     Description::openapi()
 }
 
@@ -70,7 +70,8 @@ const CHANGE: [Code; 4] = [Code::NO_LEADER, Code::NOT_NOW, Code::STARTING, Code:
 
 /// The paths and handlers of [`cluster_router`](super::cluster_router), for a service that builds
 /// one router from a list. Pass that router to [`protect`](super::protect).
-pub fn cluster_routes<E: Env, M: Machine>() -> Vec<(&'static str, MethodRouter<Node<E, M>>)> {
+pub(super) fn cluster_routes<E: Env, M: Machine>() -> Vec<(&'static str, MethodRouter<Node<E, M>>)>
+{
     vec![
         ("/cluster", get(status::<E, M>)),
         ("/cluster/watch", get(cluster_watch::watch::<E, M>)),

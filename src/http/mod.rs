@@ -1,8 +1,7 @@
 //! HTTP for a service that embeds a node: its server, the routes about the cluster, and errors.
 //!
 //! [`cluster_router`] has the routes that any state machine needs. [`server`] runs an axum
-//! [`Router`] over any environment's byte streams. With the feature `metadata`, `router` contains
-//! the whole API of the metadata.
+//! [`Router`] over any environment's byte streams.
 //!
 //! The metadata's endpoints use only the public parts of this module, so your service can use
 //! the same parts:
@@ -63,7 +62,6 @@ pub mod body;
 mod cluster;
 mod cluster_watch;
 mod code;
-mod compat;
 pub(crate) mod console;
 pub mod description;
 pub(crate) mod docs;
@@ -98,7 +96,8 @@ pub(crate) use fallback::{with_fallbacks, with_method_fallback};
 use only::only;
 pub(crate) use prefix::Prefixes;
 
-pub use cluster::{cluster_description, cluster_routes};
+pub(crate) use cluster::cluster_description;
+use cluster::cluster_routes;
 pub use code::Code;
 pub use instance::INSTANCE_HEADER;
 pub use metrics::metrics;
@@ -106,13 +105,6 @@ pub use problem::Problem;
 pub use ready_limit::READY_LIMIT;
 pub use tokens::{CallerStatus, NewToken, TokenRequest};
 pub use warning::warn_of_ignored;
-
-#[cfg(feature = "metadata")]
-#[doc(no_inline)]
-pub use crate::kraft::http::{Node, openapi, router};
-
-#[doc(hidden)]
-pub use compat::*;
 
 /// Largest length of a request's body in bytes. The largest legal request has about 13,000: a
 /// partition whose lists name 64 replicas by UUID.
@@ -197,16 +189,4 @@ fn protect_any<E: Env>(node: &node::AnyNode<E>, router: Router, scope: access::S
     );
     // Each call of `layer` costs every request a boxed clone and a boxed future.
     router.layer(checks)
-}
-
-/// The `OpenAPI` 3.1 description of [`cluster_router`]'s endpoints, as JSON. A service merges it
-/// with the description of its own endpoints.
-///
-/// ```
-/// let description: serde_json::Value = serde_json::from_str(&yakt::http::cluster_openapi())?;
-/// assert!(description["paths"]["/cluster"]["get"].is_object());
-/// # Ok::<(), serde_json::Error>(())
-/// ```
-pub fn cluster_openapi() -> String {
-    description::text(&cluster_description(), Code::BUILT_IN, &[])
 }

@@ -23,7 +23,4 @@ pub mod http;
 pub mod kafka;
 pub mod metadata;
 pub(crate) mod mover;
-mod server;
 pub mod service;
-
-pub use self::server::{run, run_on};

@@ -58,7 +58,6 @@ mod backup;
 mod clock;
 mod coalesce;
 mod companion;
-mod default_machine;
 mod drain;
 mod elections;
 mod error;
@@ -141,7 +140,7 @@ pub use tokens::{TOKEN_PREFIX, TokenError, random_token};
 /// }
 /// ```
 #[derive(Clone)]
-pub struct Node<E: Env, M: Machine = default_machine::DefaultMachine> {
+pub struct Node<E: Env, M: Machine> {
     /// One pointer, because axum clones a router's state five times for each request.
     parts: Arc<NodeParts<E>>,
     machine: PhantomData<fn() -> M>,

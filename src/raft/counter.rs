@@ -42,16 +42,3 @@ impl Counter {
         self.0.bytes.load(Ordering::Relaxed)
     }
 }
-
-#[doc(hidden)]
-impl Counter {
-    #[deprecated(note = "use `record`")]
-    pub fn add(&self, bytes: usize) {
-        self.record(bytes);
-    }
-
-    #[deprecated(note = "use `events`")]
-    pub fn times(&self) -> u64 {
-        self.events()
-    }
-}

@@ -103,10 +103,6 @@ pub(crate) use timings::Timings;
 pub(crate) use types::{JointEdit, proposal_of};
 pub use types::{NodeId, Peer, Term, TermIndex};
 
-#[doc(hidden)]
-#[deprecated(note = "use `Counter`")]
-pub type Tally = Counter;
-
 #[cfg(feature = "inspect")]
 pub use openraft_types::*;
 #[cfg(not(feature = "inspect"))]

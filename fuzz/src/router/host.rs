@@ -11,7 +11,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 use tower::ServiceExt as _;
 use yakt::env::rt;
-use yakt::http::Node;
+use yakt::kraft::service::Node;
 use yakt::machine::Timestamp;
 use yakt::metadata::{
     Change, CreatePartition, CreateTopic, FEATURES, FeatureRange, LeaderChoice, RackId,
@@ -84,7 +84,7 @@ impl Host {
         options.raft = RaftOptions::DEFAULT.with_log_segment_bytes(LOG_FILE_BYTES);
         let node = Node::new(DiskEnv { disk, life }, options);
         // The router installs the controller, which must happen before the node runs.
-        let router = yakt::http::router(node.clone());
+        let router = yakt::kraft::http::router(node.clone());
         let runs = node.clone();
         let running = runtime.spawn(async move { runs.run().await });
         runtime.block_on(async {

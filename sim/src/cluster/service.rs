@@ -160,8 +160,20 @@ pub struct Hosted<M: Machine> {
 /// Makes this library compile the simulated node, so that a service's tests only call it. The
 /// metadata's nodes have the same effect.
 #[cfg(not(feature = "metadata"))]
-static _COMPILED: fn(Node<SimEnv>) -> Box<dyn Server> =
+static _COMPILED: fn(Node<SimEnv, EmptyMachine>) -> Box<dyn Server> =
     |node| Box::new(Hosted { node, routes: Arc::new(yakt::http::cluster_router) });
+
+#[cfg(not(feature = "metadata"))]
+#[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+struct EmptyMachine;
+
+#[cfg(not(feature = "metadata"))]
+impl Machine for EmptyMachine {
+    type Command = ();
+    type Output = ();
+
+    fn apply(&mut self, _: yakt::machine::Timestamp, (): &()) {}
+}
 
 impl<M: Machine> Server for Hosted<M> {
     fn id(&self) -> NodeId {

@@ -121,10 +121,10 @@ const DRAWN: [Scenario; 9] = [
 ];
 
 /// The routes of the metadata's API. The unit tests do not compile them.
-pub(crate) fn router(node: yakt::http::Node<SimEnv>) -> axum::Router {
+pub(crate) fn router(node: yakt::kraft::service::Node<SimEnv>) -> axum::Router {
     cfg_select! {
         test => axum::Router::new().with_state(node),
-        _ => yakt::http::router(node),
+        _ => yakt::kraft::http::router(node),
     }
 }
 

@@ -107,7 +107,8 @@ impl Extension for Yakt {
         _: Vec<axum::Router>,
     ) -> Result<(), RunError> {
         let Some((kafka, options)) = further else {
-            return Box::pin(crate::kraft::run(node, http)).await;
+            let router = crate::kraft::http::router(node.clone());
+            return Box::pin(crate::server::serve(node, http, router)).await;
         };
         let [http, kafka] = [http, &kafka].map(async |addr| {
             let listener = TokioEnv.listen(addr).await;

@@ -184,7 +184,10 @@ mod tests {
     async fn get(path: &str, tag: Option<&str>) -> (StatusCode, HeaderMap, Vec<u8>) {
         let request = Request::builder().uri(path).header(header::HOST, "node");
         let request = tag.into_iter().fold(request, |r, tag| r.header(header::IF_NONE_MATCH, tag));
-        let node: Node<TokioEnv> = Node::new(TokioEnv, NodeOptions::new(1, "", "", ""));
+        let node = Node::<_, crate::kraft::metadata::State>::new(
+            TokioEnv,
+            NodeOptions::new(1, "", "", ""),
+        );
         let [(root, page), (files, file)] = routes(&node);
         let router = axum::Router::new().route(root, page).route(files, file);
         let answer = router.with_state(node).oneshot(request.body(Body::empty()).unwrap()).await;

@@ -9,21 +9,7 @@
 //!   partitions whose topics allow an unclean election. In Kafka mode, it first compares their logs.
 //!
 //! [`Controller`] is a [`LeaderService`], and every node has one. [`heartbeat`] and
-//! [`expired_session`] ask the controller of the leader. [`http::router`](crate::http::router)
-//! installs the controller. A program without that router installs it as follows:
-//!
-//! ```
-//! use std::sync::Arc;
-//!
-//! use yakt::controller::Controller;
-//! use yakt::env::TokioEnv;
-//! use yakt::metadata::State;
-//! use yakt::node::Node;
-//!
-//! fn install(node: &Node<TokioEnv, State>) {
-//!     node.serve_as_leader(Arc::new(Controller::default()));
-//! }
-//! ```
+//! [`expired_session`] ask the controller of the leader. The service installs it.
 //!
 //! # Why a change of leaders fences no live broker
 //!

@@ -4,10 +4,10 @@ use axum::extract::State;
 use axum::http::request::Parts;
 use axum::response::Response;
 
-use super::Node;
 use crate::env::Env;
 use crate::http::description::refusals;
 use crate::http::{Code, console};
+use crate::kraft::service::Node;
 
 refusals! {
     AnyPath: [Code::METHOD_NOT_ALLOWED];

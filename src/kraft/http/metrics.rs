@@ -3,10 +3,10 @@
 use axum::extract::State;
 use axum::response::Response;
 
-use super::Node;
 use crate::env::Env;
 use crate::http::Code;
 use crate::http::description::refusals;
+use crate::kraft::service::Node;
 
 refusals! {
     AnyPath: [Code::METHOD_NOT_ALLOWED];

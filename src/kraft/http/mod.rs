@@ -41,8 +41,7 @@ use axum::routing::{MethodRouter, delete, get, post};
 use crate::env::Env;
 use crate::http::access::declare;
 use crate::http::{cluster_routes_of, protect_library, with_fallbacks};
-use crate::kraft::metadata::State;
-use crate::kraft::service::Service;
+use crate::kraft::service::{Node, Service};
 
 mod answer;
 mod broker_work;
@@ -89,23 +88,7 @@ mod write;
 
 pub use openapi::openapi;
 
-/// A node that replicates the metadata.
-pub type Node<E> = crate::node::Node<E, State>;
-
-/// Every endpoint, answered by `node`. This is [`router_of`] a new [`Service`].
-///
-/// This example serves the metadata's API together with a route of its own:
-///
-/// ```no_run
-/// use yakt::env::TokioEnv;
-/// use yakt::node::RunError;
-///
-/// async fn embed(node: yakt::http::Node<TokioEnv>) -> Result<(), RunError> {
-///     let greeting = axum::routing::get(|| async { "hello\n" });
-///     let router = yakt::http::router(node.clone()).route("/hello", greeting);
-///     yakt::server::serve(node, "0.0.0.0:8080", router).await
-/// }
-/// ```
+/// Every endpoint, answered by `node` through a new [`Service`].
 ///
 /// # Panics
 ///
@@ -115,7 +98,7 @@ pub fn router<E: Env>(node: Node<E>) -> Router {
 }
 
 /// Every endpoint, answered by `service`. Other front ends may share the service.
-pub fn router_of<E: Env>(service: &Service<E>) -> Router {
+pub(crate) fn router_of<E: Env>(service: &Service<E>) -> Router {
     for (method, path, need) in roles::all() {
         declare(service.node(), method, path, need);
     }

@@ -30,7 +30,7 @@ use std::sync::Arc;
 
 use super::http;
 use super::metadata::{KafkaClusterId, KafkaController, ListenerName, SessionTimeout};
-use super::service::Service;
+use super::service::{Node, Service};
 use crate::access::Secret;
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
@@ -252,7 +252,7 @@ impl KafkaOptions {
 ///
 /// See [`RunError`]. The cluster refuses a node whose cluster id or Kafka id does not fit.
 pub async fn run<E: Env>(
-    node: http::Node<E>,
+    node: Node<E>,
     http: E::Listener,
     kafka: E::Listener,
     options: KafkaOptions,

@@ -5,16 +5,6 @@
 
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::machine::{
-    CLOCK_MAX_MICROS, IDEMPOTENCY_ENTRIES_MAX, IDEMPOTENCY_KEY_BYTES_MAX, IDEMPOTENCY_RETENTION,
-    STAMP_MAX_MICROS,
-};
-
-#[doc(hidden)]
-#[deprecated(note = "it has no use outside the library")]
-pub const IDEMPOTENCY_PRUNE_MAX: usize = 16;
-
 /// Largest broker or partition id, and largest epoch of a partition: `i32::MAX`, because clients of
 /// the Kafka protocol read them as signed 32-bit integers.
 pub const ID_MAX: u32 = i32::MAX as u32;

@@ -156,7 +156,3 @@ pub use self::{
     state::{Phase, unrecorded::Unrecorded},
 };
 pub use crate::machine::Timestamp;
-
-#[doc(hidden)]
-#[deprecated(note = "use `machine::IdempotencyKey`")]
-pub type IdempotencyKey = crate::machine::IdempotencyKey;

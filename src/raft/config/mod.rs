@@ -15,10 +15,6 @@ mod timing;
 pub use limits::*;
 pub use timing::*;
 
-#[doc(hidden)]
-#[deprecated(note = "use `COMMIT_NOTICE_DELAY_MAX`")]
-pub const COMMIT_LINGER: Duration = COMMIT_NOTICE_DELAY_MAX;
-
 /// The settings that an operator may change. Simulations change them to make rare events frequent.
 ///
 /// ```

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use serde_json::Value;
-use yakt::http::openapi;
+use yakt::kraft::http::openapi;
 use yakt::metadata::RejectionCode;
 
 use crate::record::Blame;

@@ -160,7 +160,7 @@ mod tests {
         let in_takeover = ["freeze_kafka", "hand_back_kafka", "take_over_kafka", "thaw_kafka"];
         // No scenario sends these with keys. They share their code for keys with a takeover.
         let untried = ["confirm_stopped", "retire_signposts"];
-        let document: Value = serde_json::from_str(yakt::http::openapi()).unwrap();
+        let document: Value = serde_json::from_str(yakt::kraft::http::openapi()).unwrap();
         let paths = document["paths"].as_object().unwrap().iter();
         let keyed = paths.filter(|(_, it)| it.to_string().contains("\"Idempotency-Key\""));
         let keyed: BTreeSet<_> = keyed.filter_map(|(path, _)| path.split('/').nth(1)).collect();

@@ -134,7 +134,8 @@ impl Call {
 
 /// One call for each operation of the API.
 fn draw(rng: &mut SeededRng) -> Vec<Call> {
-    let description: Value = serde_json::from_str(yakt::http::openapi()).expect("it is JSON");
+    let description: Value =
+        serde_json::from_str(yakt::kraft::http::openapi()).expect("it is JSON");
     let mut calls = Vec::new();
     for (route, operations) in description["paths"].as_object().into_iter().flatten() {
         for (method, _) in operations.as_object().into_iter().flatten() {

@@ -40,12 +40,6 @@ pub enum BrokerStatus {
 }
 
 impl BrokerStatus {
-    #[doc(hidden)]
-    #[deprecated(note = "use `RegisterBrokerRecord::is_active`")]
-    pub const fn may_lead(self) -> bool {
-        matches!(self, Self::Unfenced | Self::Alive)
-    }
-
     /// The name on the wire.
     pub const fn as_str(self) -> &'static str {
         match self {
