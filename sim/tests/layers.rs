@@ -6,9 +6,6 @@
 //!
 //! Within a folder, imports between modules must not form a cycle. A module and its submodules
 //! count as one unit, so they may import each other. Tests may import everything.
-//!
-//! The simulator's `compat` is above its map, so no module
-//! may import it.
 
 #![expect(clippy::disallowed_methods, reason = "it reads the source code")]
 
@@ -19,6 +16,14 @@ use std::path::{Path, PathBuf};
 /// The heading of the map in a `lib.rs`.
 const MAP: &str = "//! # A map of the code";
 
+/// The module with the old rules of the metadata. Its parts belong to several layers, so each counts
+/// as a module of `metadata` itself.
+const MIGRATE: &str = "migrate";
+
+/// The files of the metadata's service that may name a version of the machine: the export of a
+/// stopped node's state, and the simulator's encoder of commands.
+const VERSIONED: [&str; 2] = ["kraft::kafka::inspect", "kraft::kafka::migration::folder::source"];
+
 /// A module, identified by its path from the crate's root.
 type Module = Vec<String>;
 
@@ -26,6 +31,8 @@ type Module = Vec<String>;
 struct Code {
     lib: String,
     modules: BTreeMap<Module, BTreeSet<Module>>,
+    /// The text of each module, without comments and tests.
+    texts: BTreeMap<String, String>,
 }
 
 impl Code {
@@ -34,7 +41,7 @@ impl Code {
         let package = Path::new(env!("CARGO_MANIFEST_DIR"));
         let root = package.parent().expect("the package is in the workspace").join(source);
         let lib = fs::read_to_string(root.join("lib.rs")).expect("lib.rs can be read");
-        let mut code = Self { lib, modules: BTreeMap::new() };
+        let mut code = Self { lib, modules: BTreeMap::new(), texts: BTreeMap::new() };
         for name in declared_in(&without_tests(&code.lib)) {
             code.add(&root, &[name]);
         }
@@ -62,8 +69,13 @@ impl Code {
                 "{module:?} names {path:?}, which does not begin with a module of the crate"
             );
         }
-        let paths = paths.iter().filter_map(|path| absolute(module, path)).collect();
-        self.modules.insert(module.to_vec(), paths);
+        let flat = |mut path: Module| {
+            path.retain(|name| name != MIGRATE);
+            path
+        };
+        let paths = paths.iter().filter_map(|path| absolute(module, path)).map(flat);
+        self.modules.entry(flat(module.to_vec())).or_default().extend(paths);
+        self.texts.insert(module.join("::"), text);
     }
 
     /// For each folder: the imports between its modules.
@@ -189,11 +201,47 @@ fn circle(imports: &BTreeMap<&String, BTreeSet<&String>>) -> Vec<String> {
     }
 }
 
+/// The signatures in `text` that tell callers outside the metadata whether a rule is in force.
+fn exported_rules(text: &str) -> Vec<&str> {
+    let starts = ["pub fn ", "pub const fn ", "pub(crate) fn ", "pub(crate) const fn "];
+    let functions = starts.into_iter().flat_map(|start| text.match_indices(start));
+    functions
+        .filter_map(|(at, _)| {
+            let (signature, rest) = text[at..].split_once(" {\n")?;
+            let (body, _) = rest.split_once("\n    }\n")?;
+            (signature.ends_with("-> bool") && body.contains("Rule::")).then_some(signature)
+        })
+        .collect()
+}
+
+#[test]
+fn only_the_metadata_asks_for_its_rules() {
+    for (module, text) in &Code::read("src").texts {
+        if module.starts_with("kraft::metadata") {
+            let exported = exported_rules(text);
+            assert!(exported.is_empty(), "{module} exports a rule: {exported:?}");
+            assert!(!text.contains("pub(crate) mod migrate"), "the old rules are private");
+        } else if module.starts_with("kraft") && !VERSIONED.contains(&module.as_str()) {
+            for question in ["active_version(", "State::VERSION"] {
+                assert!(!text.contains(question), "{module} asks for a version: {question}");
+            }
+        }
+    }
+}
+
+#[test]
+fn an_exported_rule_is_found() {
+    let text =
+        "pub(crate) const fn heals(&self) -> bool {\n self.rules.has(Rule::Healing)\n    }\n";
+    assert_eq!(exported_rules(text), ["pub(crate) const fn heals(&self) -> bool"]);
+    assert!(exported_rules(&text.replace("(crate)", "(super)")).is_empty());
+}
+
 #[test]
 fn layers_import_only_those_below_them() {
     for source in ["src", "sim/src"] {
         let code = Code::read(source);
-        let layers = [vec!["compat"], code.layers()].concat();
+        let layers = code.layers();
         let place = |name: &str| {
             let place = layers.iter().position(|layer| *layer == name);
             place.unwrap_or_else(|| panic!("the map in {source}/lib.rs lacks {name}"))

@@ -5,7 +5,7 @@
 //!
 //! A change of [`FEATURES`] needs a new [version](crate::machine::Machine::VERSION).
 
-use super::rules::Rule;
+use super::migrate::rules::Rule;
 use super::state::State;
 pub(crate) use super::value::{ELR_VERSION, METADATA_VERSION};
 

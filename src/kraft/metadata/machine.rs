@@ -5,7 +5,7 @@ use std::borrow::Borrow;
 use super::decide::{
     Decision, PART_PARTITIONS, Reply, decide, decide_after_search, decide_plain, mend,
 };
-use super::rules::{FLOOR, Rule, Rules, VERSION};
+use super::migrate::rules::{FLOOR, Rule, VERSION};
 use super::state::{State, kraft_version};
 use super::{
     Change, ClientResource, Command, KafkaResource, Layout, Parcel, Phase, Position, Record,
@@ -289,27 +289,7 @@ impl Machine for State {
     }
 
     fn upgrade_to(&mut self, now: Timestamp, version: u32) {
-        let before = std::mem::replace(&mut self.rules, Rules(version));
-        self.reread_minimums(now, before);
-        // A broker that has registered since the restore, but is still fenced, stays awaited.
-        if !before.has(Rule::AwaitedBrokers) {
-            self.await_brokers();
-        }
-        if self.rules.has(Rule::ComparedLogs) && !before.has(Rule::ComparedLogs) {
-            self.mark_replicas_of_marked_brokers();
-        }
-        if !before.has(Rule::SeparatedUsers) {
-            self.doubt_users();
-        }
-        if self.guards_configs()
-            && let Some(kafka) = &mut self.kafka
-        {
-            kafka.guarded_since.get_or_insert(now);
-        }
-        // Brokers got the earlier records in this term at the latest.
-        if self.kafka().is_some_and(|kafka| !kafka.epochs.are_kept()) {
-            self.note_epoch(0);
-        }
+        self.adopt_rules(now, version);
     }
 
     fn note_upgrade(&mut self, now: Timestamp, before: Version, after: Version) {
@@ -353,7 +333,7 @@ impl Machine for State {
     }
 
     fn predecessor(snapshot: Option<&[u8]>) -> Result<Box<dyn Predecessor>, DecodeError> {
-        Ok(Box::new(super::format_1::State::decode(snapshot)?))
+        Ok(Box::new(super::migrate::format_1::State::decode(snapshot)?))
     }
 
     fn object_count(&self) -> usize {

@@ -42,15 +42,16 @@
 //! |---|---|
 //! | `machine` | the implementation of `Machine` |
 //! | `size` | the size of the state, for the quota |
-//! | `format_1` | the state and the rules of release 0.1.0, to read its directories |
 //! | `view` | snapshots, diffs, lists, and batches for watchers |
 //! | `decide` | the rules by which a command is accepted or refused |
 //! | `security` | the form and the meaning of ACLs, client quotas and SCRAM credentials |
 //! | `config`, `feature` | the tables of Kafka's configs and features, and the values in force |
 //! | `state` | the objects, their indexes, and the form of a snapshot |
 //! | `command`, `record`, `rejection` | the input and the outputs |
-//! | `rules` | the rules that differ between the versions of the machine |
+//! | `random` | the pseudo-random numbers of a placement |
 //! | `value`, [`limits`] | checked values and their limits |
+//!
+//! `migrate` contains the earlier versions of the machine. Its parts belong to several layers.
 //!
 //! # Two views
 //!
@@ -67,13 +68,13 @@ mod command;
 mod config;
 mod decide;
 mod feature;
-mod format_1;
 mod guard_rails;
 pub mod limits;
 mod machine;
+mod migrate;
+mod random;
 mod record;
 mod rejection;
-mod rules;
 pub(crate) mod security;
 mod size;
 mod state;
@@ -100,8 +101,8 @@ pub use self::config::{
     config_definitions,
 };
 pub(crate) use self::config::{check_metrics_request, is_secret, stored_number};
-pub(crate) use self::feature::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, level};
 pub use self::feature::{FEATURES, Feature};
+pub(crate) use self::feature::{KRAFT_VERSION, METADATA_VERSION, level};
 pub(crate) use self::guard_rails::is_internal;
 pub use self::guard_rails::{GuardRails, GuardRailsChange};
 pub use self::machine::Outcome;

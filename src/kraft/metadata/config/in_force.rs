@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 use super::controller::is_hidden_setting;
 use super::scope::Scope;
 use super::{ConfigDefinition, ConfigType, config_definition};
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::State;
 use crate::kraft::metadata::{ConfigResource, ResourceType, TopicName};
 
@@ -156,12 +156,11 @@ impl State {
         value.is_some_and(|value| self.rules.allows_unclean(value))
     }
 
-    /// Whether topics may be deleted. Always true in version 1.
+    /// Whether topics may be deleted.
     pub(crate) fn deletes_topics(&self) -> bool {
         let value = self.configs.value(&ConfigResource::Broker(None), DELETION);
-        !self.rules.has(Rule::KafkaConfigs)
-            || value.or_else(|| self.fallbacks().get(DELETION)).and_then(|it| self.rules.flag(it))
-                != Some(false)
+        value.or_else(|| self.fallbacks().get(DELETION)).and_then(|it| self.rules.flag(it))
+            != Some(false)
     }
 
     /// The cluster-wide value of an integer config. Parsing it always succeeds, because a value is

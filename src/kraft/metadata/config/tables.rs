@@ -4,7 +4,7 @@ use super::releases::{BROKERS, LEVEL_4_4, TOPICS_3_9, TOPICS_4_4, TOPICS_INTERNA
 use super::{
     ConfigDefinition, ConfigType, broker, config_definition, config_definitions, controller, topic,
 };
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::State;
 use crate::kraft::metadata::value::HIDDEN;
 use crate::kraft::metadata::{

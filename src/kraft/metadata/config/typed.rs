@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use crate::kraft::metadata::rules::{Rule, Rules};
+use crate::kraft::metadata::migrate::rules::{Rule, Rules};
 
 /// The zero of each script whose ten digits Java accepts in an integer.
 const ZEROS: [u32; 37] = [

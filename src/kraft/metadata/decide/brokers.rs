@@ -13,7 +13,7 @@ use super::step::{ReplicaChange, RowChange, Step};
 use super::{Decider, Decision};
 use crate::kraft::metadata::feature::{Feature, METADATA_VERSION};
 use crate::kraft::metadata::limits::{FEATURES_MAX, LISTENERS_MAX, LOG_DIRS_MAX};
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::{BrokerEntry, Entry, Slot, State};
 use crate::kraft::metadata::{
     BrokerId, BrokerStatus, Epoch, Incarnation, RecordOffset, RegisterBroker, RegisterBrokerRecord,

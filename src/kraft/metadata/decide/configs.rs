@@ -5,7 +5,7 @@ use crate::kraft::metadata::config::{
     ConfigDefinition, ConfigType, Proposed, check_readable, check_scope, edit_list, plain_value,
 };
 use crate::kraft::metadata::limits::{CONFIG_CHANGES_MAX, CONFIG_VALUE_CHARS_MAX};
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::{
     AlterConfigs, ConfigChange, ConfigName, ConfigOperation, ConfigRecord, ConfigResource,
     ConfigValue, Record, Rejection, RejectionCode, Stamped, State,

@@ -2,7 +2,7 @@
 
 use super::{Decider, Decision};
 use crate::kraft::metadata::feature::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, level};
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::KafkaMode;
 use crate::kraft::metadata::{
     FeatureLevelRecord, FeatureName, Rejection, RejectionCode, Stamped, UpdateFeature,

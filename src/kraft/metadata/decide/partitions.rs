@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::elections::Unclean;
 use super::{Decider, Decision};
 use crate::kraft::metadata::limits::{ELECTIONS_MAX, REPLICAS_MAX};
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::{BrokerEntry, Entry, Replicas, Row, Slot};
 use crate::kraft::metadata::{
     AlterPartition, BrokerId, BrokerRef, CreatePartition, ElectLeaders, Election, Incarnation,

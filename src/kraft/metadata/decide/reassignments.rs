@@ -10,7 +10,7 @@
 use super::elections::Unclean;
 use super::{Decider, Decision};
 use crate::kraft::metadata::limits::REPLICAS_MAX;
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::{Replicas, Row};
 use crate::kraft::metadata::{BrokerId, BrokerRef, ReassignPartition, Rejection, RejectionCode};
 

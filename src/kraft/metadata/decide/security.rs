@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 
 use super::step::Step;
 use super::{Decider, Decision};
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::Entry;
 use crate::kraft::metadata::{
     Acl, QuotaEntity, Rejection, RejectionCode, ScramKeys, ScramMechanism, SecurityRecord, Uuid,

@@ -1,7 +1,7 @@
 //! The rules for producer ids.
 
 use super::{Decider, Decision};
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::{
     AllocateProducerIds, ProducerIdBlockRecord, ProducerIdsRecord, RegisterProducer, Rejection,
     RejectionCode, Stamped,

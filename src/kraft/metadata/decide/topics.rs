@@ -1,12 +1,13 @@
 //! The rules for topics: creating them, adding partitions, and deleting them.
 
 use super::partitions::unknown_topic;
-use super::placement::{Placement, Spread, Striped};
+use super::placement::{Placement, Spread};
 use super::step::{Step, next_id};
 use super::{Decider, Decision};
 use crate::kraft::metadata::guard_rails::is_internal;
 use crate::kraft::metadata::limits::{CONFIG_CHANGES_MAX, PARTITIONS_CREATED_MAX, REPLICAS_MAX};
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
+use crate::kraft::metadata::migrate::striped::Striped;
 use crate::kraft::metadata::state::Slot;
 use crate::kraft::metadata::{
     BrokerRef, ConfigChange, ConfigName, ConfigOperation, ConfigResource, ConfigValue,
@@ -210,7 +211,7 @@ impl Decider<'_> {
         let Some(number) = self.state.topics.number(&uuid) else {
             return Err(unknown_topic(&uuid));
         };
-        if !self.state.deletes_topics() {
+        if self.state.rules.has(Rule::KafkaConfigs) && !self.state.deletes_topics() {
             let message = "topics cannot be deleted while the config delete.topic.enable is false; \
                            set it to true for all brokers";
             return Err(Rejection::new(RejectionCode::TopicDeletionDisabled, message));

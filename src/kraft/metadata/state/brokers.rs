@@ -7,7 +7,7 @@ use imbl::{OrdMap, Vector};
 
 use super::bulk_load;
 use super::recent::{RecentChange, RecentChanges};
-use crate::kraft::metadata::rules::{Rule, Rules};
+use crate::kraft::metadata::migrate::rules::{Rule, Rules};
 use crate::kraft::metadata::{
     BrokerId, BrokerRef, RegisterBrokerRecord, RegistrationChangeBrokerRecord, Stamped, Timestamp,
     Uuid,

@@ -1,7 +1,7 @@
 //! Marks the replicas whose directories were lost, and ranks replicas whose logs are unknown.
 
 use super::{LeadClaim, Mark, Row, Slot, State};
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::{BrokerId, Timestamp};
 
 impl State {

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::State;
 use super::partitions::{Lists, Row};
 use crate::kraft::metadata::limits::REPLICAS_MAX;
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::{
     BrokerId, BrokerRef, BrokerStatus, ConfigResource, RegisterBrokerRecord, Timestamp, Uuid,
 };

@@ -5,7 +5,7 @@
 
 use super::partitions::{Lists, Minimum, Shortfalls, shortfall};
 use super::{Row, State, TopicNumber};
-use crate::kraft::metadata::rules::{Rule, Rules};
+use crate::kraft::metadata::migrate::rules::{Rule, Rules};
 use crate::kraft::metadata::{BrokerId, ConfigResource, PartitionRecord, Timestamp, TopicName};
 
 pub(in crate::kraft::metadata) const MIN_ISR: &str = "min.insync.replicas";

@@ -35,7 +35,7 @@
 
 use std::sync::Arc;
 
-use super::rules::{Rule, Rules, VERSION};
+use super::migrate::rules::{Rule, Rules, VERSION};
 use super::{
     ConfigResource, PartitionRecord, Record, RecordOffset, RemoveTopicRecord, Stamped, Timestamp,
 };

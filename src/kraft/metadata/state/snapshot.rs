@@ -24,7 +24,7 @@ use super::settings::{ConfigEntry, Configs, FeatureEntry, Features};
 use super::topics::{RemovedTopicEntry, TopicEntry, TopicNumber, Topics};
 use super::{Log, Notes, State};
 use crate::codec::{DecodeError, Parts};
-use crate::kraft::metadata::rules::Rules;
+use crate::kraft::metadata::migrate::rules::Rules;
 use crate::kraft::metadata::{
     BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, PartitionRecord, RecordOffset, Stamped,
     Timestamp, Uuid,

@@ -2,10 +2,11 @@
 
 use super::kafka::directory;
 use super::*;
+use crate::kraft::metadata::feature::ELR_VERSION;
 use crate::kraft::metadata::security::{AclFault, acl};
 use crate::kraft::metadata::{
-    Acl, AllocateProducerIds, Audience, Command, DelegationToken, ELR_VERSION, METADATA_VERSION,
-    ProducerId, RegisterProducer, RegisteredController, TokenPeriod, UpdateFeature,
+    Acl, AllocateProducerIds, Audience, Command, DelegationToken, METADATA_VERSION, ProducerId,
+    RegisterProducer, RegisteredController, TokenPeriod, UpdateFeature,
 };
 
 impl Cluster {

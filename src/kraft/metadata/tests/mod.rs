@@ -24,7 +24,7 @@ mod losses;
 mod notes;
 mod partitions;
 mod placement;
-mod released;
+mod recorded_frames;
 mod replay;
 mod safe_configs;
 mod settings;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::{LeadClaim, Row, Slot, State, TopicEntry};
 use crate::kraft::metadata::{BrokerId, PartitionId, Revival, Timestamp, Uuid};
 

@@ -12,7 +12,7 @@ use crate::kraft::metadata::decide::Decider;
 use crate::kraft::metadata::decide::elections::Unclean;
 use crate::kraft::metadata::decide::reassignments::begin;
 use crate::kraft::metadata::limits::JOB_MOVES_MAX;
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::{Replicas, Row};
 use crate::kraft::metadata::{
     BrokerId, Flight, JobGoal, JobMove, JobOutlook, JobState, PartitionKey, Rejection, StoredJob,

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::kraft::metadata::decide::step::Step;
 use crate::kraft::metadata::decide::{Decider, Decision};
 use crate::kraft::metadata::limits::LOG_DIRS_MAX;
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::{Entry, KafkaMode, Row, Slot};
 use crate::kraft::metadata::{
     BrokerId, Incarnation, Rejection, RejectionCode, ReplicaDirectory, Uuid, level,

@@ -6,7 +6,7 @@
 
 use crate::kraft::metadata::config::{Proposed, check_readable, config_definition, plain_value};
 use crate::kraft::metadata::decide::Decider;
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::State;
 use crate::kraft::metadata::{
     BrokerRef, BrokerStatus, Change, ConfigRecord, ConfigResource, CreatePartition, LeaderChoice,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::kraft::metadata::decide::step::Step;
 use crate::kraft::metadata::decide::{Decider, Decision};
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::{Entry, Row, Slot, State, Tail, kraft_version};
 use crate::kraft::metadata::{
     BrokerId, Change, Claim, Command, Election, FeatureLevelRecord, JobChange, KafkaVoter,

@@ -4,20 +4,16 @@
 //! release can then place differently without a new version. The machine chooses only if the
 //! command contains counts. Its choice is a rule of the version, and must never change.
 //!
-//! | file | placement |
-//! |---|---|
-//! | `spread` | of the proposer, and of the machine from version 2 on |
-//! | `striped` | of the machine in version 1 |
+//! The proposer and the machine use [`Spread`]. Only the replay of version 1 uses [`Striped`].
 
 use std::ops::Range;
 use std::vec;
 
 pub(super) use self::spread::Spread;
-pub(super) use self::striped::Striped;
 use crate::kraft::metadata::BrokerId;
+use crate::kraft::metadata::migrate::striped::Striped;
 
 mod spread;
-mod striped;
 
 /// Comparing this many brokers takes about as long as changing one partition.
 const COMPARISONS_PER_PARTITION: usize = 1_000;
@@ -72,11 +68,3 @@ impl Iterator for Placement {
 }
 
 impl ExactSizeIterator for Placement {}
-
-/// The `n`-th pseudo-random number of `seed` (`SplitMix64`).
-const fn random(seed: u64, n: u64) -> u64 {
-    let mut mixed = seed.wrapping_add((n + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
-    mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ (mixed >> 31)
-}

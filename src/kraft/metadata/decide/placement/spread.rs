@@ -19,7 +19,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::vec;
 
-use super::random;
+use crate::kraft::metadata::random::split_mix;
 use crate::kraft::metadata::{BrokerId, RegisterBrokerRecord};
 
 /// Chooses the replicas of new partitions, one partition after the other. A `usize` that stands for
@@ -73,7 +73,7 @@ impl Spread {
             Candidate::new(broker, *racks.entry(&broker.rack_id).or_insert(next))
         });
         let mut ring: Vec<_> = candidates.collect();
-        ring.sort_by_key(|broker| (random(seed, broker.id.get().into()), broker.id));
+        ring.sort_by_key(|broker| (split_mix(seed, broker.id.get().into()), broker.id));
         let successors = vec![BTreeMap::new(); ring.len()];
         let (racks, leaders) = (racks.len(), vec::IntoIter::default());
         let mut spread = Self { ring, racks, successors, leaders, replication_factor };

@@ -10,7 +10,7 @@ use super::subject::{CLUSTER, Object, Subject};
 use super::topics::Topics;
 use super::{Action, Counts, Event, Field, Head, Kind, Lane, fields_in};
 use crate::audit::Author;
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::jobs::Jobs;
 use crate::kraft::metadata::{Change, Command, RecordOffset, State, Timestamp};
 use crate::machine::Version;
@@ -116,8 +116,8 @@ impl Draft {
 }
 
 impl State {
-    /// Whether the active version has a history, and commands with authors.
-    pub(crate) const fn keeps_history(&self) -> bool {
+    /// Whether the active version has a history.
+    const fn keeps_history(&self) -> bool {
         self.rules.has(Rule::History)
     }
 

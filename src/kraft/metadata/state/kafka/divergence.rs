@@ -12,7 +12,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::{LeadClaim, Mark, Replicas, Row, Slot, State};
 use crate::kraft::metadata::{BrokerId, Timestamp};
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::KafkaMode;
 use crate::kraft::metadata::limits::{FEATURES_MAX, LISTENERS_MAX, LOG_DIRS_MAX};
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::invariants::check_shape;
 use crate::kraft::metadata::state::{
     BrokerEntry, Entry, Replicas, Row, State, Topics, kraft_version,

@@ -11,8 +11,8 @@ use self::directories::{Directories, WrittenDirectories};
 use self::epochs::Epochs;
 use self::security::Security;
 use super::{Entry, PartitionEntry, Row, Slot, State};
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::record::Controllers;
-use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
     BrokerId, ClientConfig, ClientResource, ConfigName, ConfigValue, DelegationToken,
     KafkaClusterId, KafkaController, Record, RecordOffset, RegisteredController, SecurityRecord,

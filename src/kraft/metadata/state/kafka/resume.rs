@@ -8,7 +8,7 @@
 //! last member, and the operator starts the most current brokers last. Until that member is active
 //! again, it is *awaited*, and no other replica takes its place.
 
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::{State, TopicNumber, kraft_version};
 use crate::kraft::metadata::{
     BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, ProducerId, ProducerIdBlockRecord, Stamped,

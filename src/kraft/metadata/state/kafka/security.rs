@@ -6,7 +6,7 @@ use imbl::OrdMap;
 use serde::Serialize;
 
 use crate::access::Secret;
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::{
     Acl, BrokerId, ConfigName, ConfigValue, DelegationToken, QuotaEntity, ScramKeys,
     ScramMechanism, SecurityRecord, State, Uuid,

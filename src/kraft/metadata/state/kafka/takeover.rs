@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::Phase;
-use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::State;
 use crate::kraft::metadata::{
     BrokerId, Fact, Inherited, KafkaVoter, Original, Piece, Position, Switch, Timestamp,

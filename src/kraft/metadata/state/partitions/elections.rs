@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Lists;
-use crate::kraft::metadata::rules::{Rule, Rules};
+use crate::kraft::metadata::migrate::rules::{Rule, Rules};
 
 /// The elections since version 2 of the machine became active.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

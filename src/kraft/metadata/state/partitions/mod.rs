@@ -16,7 +16,7 @@ use self::slot_map::{Key, SlotMap};
 use super::bulk_load;
 use super::recent::{RecentChange, RecentChanges};
 use super::topics::TopicNumber;
-use crate::kraft::metadata::rules::{Rule, Rules};
+use crate::kraft::metadata::migrate::rules::{Rule, Rules};
 use crate::kraft::metadata::{BrokerId, PartitionId, Timestamp};
 
 mod elections;

@@ -10,11 +10,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::kraft::metadata::random::split_mix;
 use crate::kraft::metadata::{BrokerId, RackId};
 
 /// Chooses the brokers of new partitions.
 #[derive(Debug)]
-pub(in crate::kraft::metadata::decide) struct Striped {
+pub(in crate::kraft::metadata) struct Striped {
     active: Racks,
     others: Racks,
 }
@@ -33,7 +34,7 @@ struct Racks {
 impl Striped {
     /// Chooses among `brokers`. Each item is the id of a broker, its rack, and whether it is
     /// active.
-    pub(in crate::kraft::metadata::decide) fn new<'a>(
+    pub(in crate::kraft::metadata) fn new<'a>(
         seed: u64,
         brokers: impl Iterator<Item = (BrokerId, &'a RackId, bool)>,
     ) -> Self {
@@ -52,7 +53,7 @@ impl Striped {
 
     /// The brokers of the partition at `position`, the leader first. Returns fewer than `count` if
     /// there are not enough brokers.
-    pub(super) fn place(&self, position: usize, count: usize) -> Vec<BrokerId> {
+    pub(in crate::kraft::metadata) fn place(&self, position: usize, count: usize) -> Vec<BrokerId> {
         self.active.order(position).chain(self.others.order(position)).take(count).collect()
     }
 }
@@ -81,7 +82,7 @@ impl Racks {
 
 /// The `n`-th pseudo-random number of `seed`, reduced to a number below `end`.
 fn random(seed: u64, n: u64, end: usize) -> usize {
-    usize::try_from(super::random(seed, n) % end.max(1) as u64).unwrap_or(0)
+    usize::try_from(split_mix(seed, n) % end.max(1) as u64).unwrap_or(0)
 }
 
 #[cfg(test)]

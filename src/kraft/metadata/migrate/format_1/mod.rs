@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::layout::{
     Broker, Change, Partition, Producer, RegistrationChange, Remembered, Topic, Written,
 };
-use super::{BrokerId, PartitionId, Timestamp, TopicName, Uuid};
 use crate::codec::{self, DecodeError};
+use crate::kraft::metadata::{BrokerId, PartitionId, Timestamp, TopicName, Uuid};
 use crate::machine::predecessor::{Converted, FORMAT, Predecessor, decode};
 use crate::machine::{CLOCK_MAX_MICROS, IDEMPOTENCY_RETENTION, IdempotencyKey, Proposal};
 
@@ -30,7 +30,7 @@ const PRUNE_MAX: usize = 16;
 
 /// The state of release 0.1.0. Topics and partitions are in the order of their creation.
 #[derive(Debug, Default)]
-pub(super) struct State {
+pub(in crate::kraft::metadata) struct State {
     last_stamp: Timestamp,
     /// The latest incarnation of each id.
     brokers: BTreeMap<BrokerId, (Timestamp, Broker)>,
@@ -57,7 +57,7 @@ struct Index {
 
 impl State {
     /// The state in `snapshot`, or the empty one.
-    pub(super) fn decode(snapshot: Option<&[u8]>) -> Result<Self, DecodeError> {
+    pub(in crate::kraft::metadata) fn decode(snapshot: Option<&[u8]>) -> Result<Self, DecodeError> {
         let Some(snapshot) = snapshot else { return Ok(Self::default()) };
         let written: Written = decode(snapshot)?;
         if written.partitions.iter().any(|partition| partition.topic >= written.topics.len()) {

@@ -1,22 +1,22 @@
 //! The rules that differ between the versions of the machine.
 //!
-//! A node replays old log entries, and works beside nodes of the previous release. So the earlier
-//! form of a rule stays in the code, and the state knows which form is in force.
+//! A node replays old log entries. So the earlier form of a rule stays in the code, and the state
+//! knows which form is in force. A new command needs no rule, because it has its own version.
 
 use serde::{Deserialize, Serialize};
 
 use crate::machine::{Floor, Version};
 
 /// The newest version of the machine.
-pub(super) const VERSION: u32 = 5;
+pub(in crate::kraft::metadata) const VERSION: u32 = 5;
 
 /// The versions of the previous release. The rules before them can lose messages.
-pub(super) const FLOOR: Floor =
+pub(in crate::kraft::metadata) const FLOOR: Floor =
     Floor { version: Version::new(6, 4), release: "0.5.0", hold_min: 4 };
 
 /// A rule that a version introduced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rule {
+pub(in crate::kraft::metadata) enum Rule {
     /// Configs are checked, and take effect, as in Kafka.
     KafkaConfigs,
     /// Placement puts racks first, spreads successors, and considers existing partitions.
@@ -33,8 +33,6 @@ pub(super) enum Rule {
     ChosenFeatures,
     /// The state counts elections.
     CountedElections,
-    /// The controller holds unclean elections for the leaderless partitions that allow them.
-    PeriodicElections,
     /// After a restore or a recovery, no record offset is used again.
     SkippedOffsets,
     /// Refusals name their remedy. Their texts are replicated, for retries.
@@ -53,10 +51,6 @@ pub(super) enum Rule {
     NearestBlock,
     /// Each offset of Kafka mode keeps the epoch that wrote it.
     KeptEpochs,
-    /// The state has jobs and cordons.
-    Jobs,
-    /// A leader can raise its epoch, and leave notes about brokers for later leaders.
-    LeaderNotes,
     /// The state keeps the latest commands, with their authors.
     History,
     /// In Kafka mode, an election that may lose messages needs a comparison of the replicas' logs.
@@ -75,8 +69,6 @@ pub(super) enum Rule {
     FairHistory,
     /// A cancel is not unclean while a replica of an earlier target is in sync.
     EarlierTargets,
-    /// The leader can start jobs by itself, and a goal can have a scope.
-    Healing,
     /// Kafka's log may register an earlier incarnation of a broker again.
     ReturningIncarnations,
     /// A job's redirected move ends with no fewer replicas than its origin or its earlier target.
@@ -100,7 +92,6 @@ impl Rule {
             | Self::LastingShutdown
             | Self::ChosenFeatures
             | Self::CountedElections
-            | Self::PeriodicElections
             | Self::SkippedOffsets
             | Self::HelpfulRefusals => 2,
             Self::KafkaLevels
@@ -110,9 +101,7 @@ impl Rule {
             | Self::AwaitedBrokers
             | Self::NearestBlock
             | Self::History
-            | Self::Jobs
-            | Self::KeptEpochs
-            | Self::LeaderNotes => 3,
+            | Self::KeptEpochs => 3,
             Self::ComparedLogs
             | Self::TypedValues
             | Self::FairHistory
@@ -120,7 +109,6 @@ impl Rule {
             | Self::InheritedDirectories
             | Self::EligibleWinners
             | Self::ProvenTakeovers
-            | Self::Healing
             | Self::ReturningIncarnations
             | Self::WholeRedirects
             | Self::FreshEpochs
@@ -132,7 +120,7 @@ impl Rule {
 
 /// The rules in force: those of one version. The default is version 1, which did not store it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Rules(pub(super) u32);
+pub(in crate::kraft::metadata) struct Rules(pub(in crate::kraft::metadata) u32);
 
 impl Default for Rules {
     fn default() -> Self {
@@ -141,7 +129,7 @@ impl Default for Rules {
 }
 
 impl Rules {
-    pub(super) const fn has(self, rule: Rule) -> bool {
+    pub(in crate::kraft::metadata) const fn has(self, rule: Rule) -> bool {
         rule.since() <= self.0
     }
 }

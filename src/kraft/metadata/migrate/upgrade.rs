@@ -1,0 +1,32 @@
+//! The changes of the state when a version becomes active.
+
+use super::rules::{Rule, Rules};
+use crate::kraft::metadata::Timestamp;
+use crate::kraft::metadata::state::State;
+
+impl State {
+    /// Puts the rules of `version` in force, and derives the values that earlier rules did not keep.
+    pub(in crate::kraft::metadata) fn adopt_rules(&mut self, now: Timestamp, version: u32) {
+        let before = std::mem::replace(&mut self.rules, Rules(version));
+        self.reread_minimums(now, before);
+        // A broker that has registered since the restore, but is still fenced, stays awaited.
+        if !before.has(Rule::AwaitedBrokers) {
+            self.await_brokers();
+        }
+        if self.rules.has(Rule::ComparedLogs) && !before.has(Rule::ComparedLogs) {
+            self.mark_replicas_of_marked_brokers();
+        }
+        if !before.has(Rule::SeparatedUsers) {
+            self.doubt_users();
+        }
+        if self.guards_configs()
+            && let Some(kafka) = &mut self.kafka
+        {
+            kafka.guarded_since.get_or_insert(now);
+        }
+        // Brokers got the earlier records in this term at the latest.
+        if self.kafka().is_some_and(|kafka| !kafka.epochs.are_kept()) {
+            self.note_epoch(0);
+        }
+    }
+}
