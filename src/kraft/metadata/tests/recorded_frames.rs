@@ -1,4 +1,5 @@
 //! The frames that `.ci/pin` has recorded between the nodes of each release, and their commands.
+//! Recorded logs also pin the rules of each closed version.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -9,14 +10,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::audit::Author;
-use crate::codec::Parts;
+use crate::codec::{Parts, decode_versioned};
 use crate::env::TokioEnv;
 use crate::kraft::metadata::{Command, Signed, State};
 use crate::machine::command::{
     Instruction, Label, decode_extension, encode_command, encode_extension, encode_tokens,
 };
 use crate::machine::tokens::TokenChange;
-use crate::machine::{Extension, Version};
+use crate::machine::{EntryResult, Extension, Replicated, Version};
 use crate::raft::Payload;
 use crate::raft::network::frame;
 use crate::raft::network::message::{Call, Hello, Request, Return};
@@ -28,25 +29,34 @@ fn unreleased() -> (Vec<Command>, Vec<TokenChange>) {
     (vec![], vec![])
 }
 
-/// The newest version and the frames of each recorded release, oldest first.
 #[expect(clippy::disallowed_methods, reason = "it reads the recorded files")]
+fn read(path: &str) -> Vec<u8> {
+    std::fs::read(format!("{FORMATS}/{path}")).expect(path)
+}
+
+fn unpack(path: &str) -> String {
+    std::io::read_to_string(GzDecoder::new(&*read(path))).expect(path)
+}
+
+fn bytes_of(digits: &str) -> Vec<u8> {
+    let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
+    (0..digits.len()).step_by(2).map(byte).collect()
+}
+
+/// The newest version and the frames of each recorded release, oldest first.
 fn releases() -> Vec<(Version, String)> {
-    let read = |path: &str| std::fs::read(format!("{FORMATS}/{path}")).expect(path);
     let release = |line: &str| {
         let words: Vec<_> = line.split(' ').collect();
         let version = Version::new(words[2].parse().unwrap(), words[3].parse().unwrap());
-        (version.format > Version::FIRST.format).then(|| {
-            let packed = read(&format!("{}/{}/frames.txt.gz", version.format, words[0]));
-            (version, std::io::read_to_string(GzDecoder::new(&*packed)).unwrap())
-        })
+        (version.format > Version::FIRST.format)
+            .then(|| (version, unpack(&format!("{}/{}/frames.txt.gz", version.format, words[0]))))
     };
     String::from_utf8(read("releases.txt")).unwrap().lines().filter_map(release).collect()
 }
 
 /// Decodes a frame, which must also be encoded as these hexadecimal `digits`.
 fn message<T: Serialize + DeserializeOwned>(digits: &str) -> T {
-    let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
-    let bytes: Vec<_> = (0..digits.len()).step_by(2).map(byte).collect();
+    let bytes = bytes_of(digits);
     let message = frame::decode(&bytes[size_of::<u32>()..]).expect(digits);
     assert_eq!(frame::encode(&message).unwrap(), bytes);
     message
@@ -133,4 +143,49 @@ fn a_command_that_the_last_release_lacks_needs_a_later_version() {
     }
     assert_complete(&kafka);
     assert_complete(&tokens);
+}
+
+/// Replays the logs in `tests/formats/rules` that begin at this `version` of the machine.
+///
+/// Release 0.5.0 has applied them. Together they take both sides of each branch on a rule, if a log
+/// can reach it. An empty line separates two logs. Every other line is an entry: its term, its
+/// proposal, the hash of its output, and the digest of the state after it.
+fn replay_logs(version: u32) {
+    let text = unpack(&format!("rules/version-{version}.txt.gz"));
+    for (number, log) in text.split("\n\n").enumerate() {
+        let mut state = Replicated::<State>::before_log();
+        for (index, line) in (1..).zip(log.lines()) {
+            let words: Vec<_> = line.split(' ').collect();
+            state.note_entry(words[0].parse().unwrap(), index);
+            state.apply(&decode_versioned(&bytes_of(words[1])).unwrap()).unwrap();
+            let hash = match state.effect {
+                EntryResult::Output(hash) => format!("{hash:08x}"),
+                EntryResult::None | EntryResult::Incomparable => "-".to_owned(),
+            };
+            let place = format!("entry {index} of log {number}");
+            assert_eq!([hash, format!("{:016x}", state.digest())], words[2..], "{place}");
+            state.check_invariants().expect(&place);
+        }
+        assert_eq!(state.active_version().machine, 4, "each log ends at version 4");
+    }
+}
+
+#[test]
+fn the_logs_of_version_1_keep_their_outputs_and_states() {
+    replay_logs(1);
+}
+
+#[test]
+fn the_logs_of_version_2_keep_their_outputs_and_states() {
+    replay_logs(2);
+}
+
+#[test]
+fn the_logs_of_version_3_keep_their_outputs_and_states() {
+    replay_logs(3);
+}
+
+#[test]
+fn the_logs_of_version_4_keep_their_outputs_and_states() {
+    replay_logs(4);
 }
