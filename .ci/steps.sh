@@ -106,6 +106,5 @@ timer_test=one_search_returns_more_than_a_round_of_preferred_leaders
 
 # Runs the tests of real processes that need neither root, nor minutes, nor the program of a release.
 test_processes() {
-    cargo test --test processes -- "$@" --skip machines:: --skip "$timer_test" \
-        --skip _of_a_pinned_release_ --skip a_cluster_of_release_
+    cargo test --test processes -- "$@" --skip machines:: --skip "$timer_test" --skip _of_a_pinned_release_
 }

@@ -116,8 +116,6 @@ class ReleasedSeal(SealCase):
         deaf.child.send_signal(signal.SIGSTOP)
         self.create_in_kafka(next(MARKS), self.brokers)
         self.restart_node(self.nodes[1])
-        self.expect("takeover", 1, "after `yakt upgrade`")
-        self.yakt("upgrade")
         self.expect("takeover", 1, f"controller {deaf.number} .* could become a second leader")
         self.expect(f"retire {deaf.number}", 1, "without having read the seal")
         deaf.child.send_signal(signal.SIGCONT)

@@ -16,9 +16,9 @@ pub(crate) struct Release {
 }
 
 impl Release {
-    /// Its folder in `tests/formats`, if `.ci/pin` has recorded it.
-    pub(crate) fn recording(&self) -> Option<String> {
-        (self.format >= 5).then(|| format!("{}/{}", self.format, self.name))
+    /// Its folder in `tests/formats`. Release 0.1.0 has none.
+    pub(crate) fn folder(&self) -> String {
+        format!("{}/{}", self.format, self.name)
     }
 }
 
@@ -31,7 +31,7 @@ pub(crate) fn releases() -> impl Iterator<Item = Release> {
 
 /// The folders of one kind of cluster, such as `shadow`, in all releases that have recorded it.
 pub(crate) fn folders(kind: &str) -> Vec<String> {
-    let all = releases().filter_map(|release| Some(format!("{}/{kind}", release.recording()?)));
+    let all = releases().map(|release| format!("{}/{kind}", release.folder()));
     let folders: Vec<_> = all.filter(|folder| Path::new(FORMATS).join(folder).is_dir()).collect();
     assert!(!folders.is_empty(), "no release has recorded {kind}");
     folders

@@ -23,6 +23,7 @@
 //! | `releases` | directories and programs of earlier releases |
 //! | `upgrades` | the activation without a command, and holds |
 //! | `recorded` | the directories, backups and fetched bytes of pinned releases |
+//! | `tails` | the five directories of each release whose logs end at different entries |
 //! | `replacements` | new passwords, configs and rules with a full quota |
 //! | `recovery` | backups, restores and recoveries |
 //! | `histories` | directories restored from older copies, and offsets of another history |
@@ -102,6 +103,7 @@ mod settings;
 mod shared;
 #[path = "../manual/shell.rs"]
 mod shell;
+mod tails;
 mod templates;
 mod tools;
 mod upgrades;

@@ -33,22 +33,31 @@ fn recordings(kind: &str) -> impl Iterator<Item = Recording> {
     folders(kind).into_iter().map(|folder| Recording::unpack(&folder))
 }
 
+/// The flag with the addresses of all nodes. Recorded nodes have moved, so each needs it.
+pub(crate) fn ensemble(cluster: &Cluster) -> String {
+    let all: Vec<_> = cluster.nodes().iter().map(|it| format!("{}/{}", it.id, it.raft)).collect();
+    format!("--ensemble={}", all.join(","))
+}
+
+/// Checks that the running nodes have the oldest version that they serve.
+pub(crate) fn assert_floor(cluster: &Cluster) {
+    for node in cluster.up() {
+        let active = &node.cluster().expect("a status")["activeVersion"];
+        assert_eq!(*active, json!({ "format": 6, "machine": 4 }), "node {}", node.id);
+    }
+}
+
+/// Whether the nodes activate the floor on this recording. They then write its SCRAM users again,
+/// which HTTP shows as a later record of `kraft.version`.
+fn is_below_floor(answers: &Map<String, Value>) -> bool {
+    answers["inspected"]["backup"]["version"]["machine"].as_u64() < Some(4)
+}
+
 fn text(value: &Value) -> &str {
     value.as_str().expect("a text")
 }
 
-/// Record batches without the epoch of the leader that served them.
-fn without_epochs(mut bytes: &[u8]) -> Vec<Vec<u8>> {
-    let mut batches = Vec::new();
-    while !bytes.is_empty() {
-        let end = 12 + u32::from_be_bytes(bytes[8..12].try_into().expect("a length")) as usize;
-        batches.push([&bytes[..12], &bytes[16..end]].concat());
-        bytes = &bytes[end..];
-    }
-    batches
-}
-
-/// The records that an idle cluster does not change. From version 3, it writes no-ops.
+/// The records that an idle cluster does not change. It writes no-ops.
 fn lasting(bytes: &[u8]) -> Vec<LogRecord> {
     let batches = Batch::read_all(bytes).expect("batches");
     let mut records: Vec<_> = batches.into_iter().flat_map(|batch| batch.records).collect();
@@ -72,17 +81,30 @@ impl Recording {
     pub(crate) fn unpack(folder: &str) -> Self {
         let cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 3);
         unpack_cluster(folder, cluster.directory.path());
-        Self { cluster, answers: answers(folder) }
+        let mut answers = answers(folder);
+        if is_below_floor(&answers) {
+            let features = "/~1broker_mgmt~10/records/FeatureLevelRecord";
+            let features = answers["reads"].pointer_mut(features).and_then(Value::as_array_mut);
+            let features = features.expect("a list").iter_mut();
+            for record in features.filter(|it| it["fields"]["name"] == "kraft.version") {
+                record.as_object_mut().expect("a record").remove("timestamp");
+            }
+        }
+        Self { cluster, answers }
     }
 
     /// Starts each node with its program, and with `flags`.
     pub(crate) fn start(&mut self, programs: [&Path; 3], flags: &[&str]) {
+        self.start_some(&(1..).zip(programs).collect::<Vec<_>>(), flags);
+        self.cluster.wait_until_whole();
+    }
+
+    /// Starts these nodes, and waits until they have reached the floor.
+    fn start_some(&mut self, nodes: &[(u64, &Path)], flags: &[&str]) {
         let cluster = &mut self.cluster;
-        // All nodes have moved, so each needs every address.
-        let all: Vec<_> = (1..=3).map(|id| format!("{id}/{}", cluster.node(id).raft)).collect();
-        for (id, program) in (1..).zip(programs) {
+        for &(id, program) in nodes {
             let mut command = std::process::Command::new(program);
-            command.args(cluster.command(id).get_args()).args(["-e", &all.join(",")]).args(flags);
+            command.args(cluster.command(id).get_args()).arg(ensemble(cluster)).args(flags);
             // Another advertised listener would add records.
             if let Some(former) = self.answers["listeners"].get(id.to_string()) {
                 command.arg(format!("--kafka={}", listener(cluster.node(id))));
@@ -91,7 +113,8 @@ impl Recording {
             }
             cluster.run(id, command);
         }
-        cluster.wait_until_whole();
+        nodes.iter().for_each(|(id, _)| cluster.wait_until_ready(*id));
+        assert_floor(cluster);
     }
 
     /// Makes node `id` the leader, and returns its listener for brokers.
@@ -107,19 +130,26 @@ impl Recording {
 
     /// Checks that each node answers as the release did.
     pub(crate) fn assert_answers(&self) {
-        for node in self.cluster.nodes() {
+        for node in self.cluster.up() {
             for (path, old) in self.entries("reads") {
                 assert_keeps(&Request::get(path).ask(node.http).expect(200), old, path);
             }
         }
     }
 
+    /// Checks that `bytes` have the records of the file `name`. Only the floor may add some.
     fn assert_batches(&self, name: &str, bytes: &[u8]) {
-        let old = fs::read(self.cluster.directory.path().join(name)).expect(name);
-        if self.answers["inspected"]["backup"]["version"]["machine"] == 2 {
-            assert_eq!(without_epochs(bytes), without_epochs(&old), "{name}");
-        } else {
-            assert_eq!(lasting(bytes), lasting(&old), "{name}");
+        let old = lasting(&fs::read(self.cluster.directory.path().join(name)).expect(name));
+        let mut new = lasting(bytes);
+        let repeated = new.split_off(old.len().min(new.len()));
+        assert_eq!(new, old, "{name}");
+        assert!(repeated.is_empty() || is_below_floor(&self.answers), "{name}: {repeated:?}");
+        for record in repeated {
+            let is_empty = matches!(
+                record,
+                LogRecord::NoOp(_) | LogRecord::BeginTransaction(_) | LogRecord::EndTransaction(_)
+            );
+            assert!(is_empty || old.contains(&record), "{record:?}");
         }
     }
 }
@@ -156,6 +186,17 @@ fn the_directories_of_a_cluster_open_whole_and_take_writes() {
         recording.assert_answers();
         let addr = recording.cluster.node(3).http;
         Request::post("/create_topic", &json!({ "name": "new" })).ask(addr).expect(201);
+    }
+}
+
+#[test]
+#[ignore = "tier 2"]
+fn each_majority_of_a_recording_opens_whole() {
+    for ids in [[1, 2], [1, 3], [2, 3]] {
+        for mut recording in KINDS.into_iter().flat_map(recordings) {
+            recording.start_some(&ids.map(|id| (id, crate::yakt())), &[]);
+            recording.assert_answers();
+        }
     }
 }
 
@@ -207,7 +248,8 @@ fn healing_stays_on_and_keeps_its_job() {
         let job = json!({ "state": "running", "scope": "down_broker", "moving": 1 });
         assert_keeps(&get("/get_jobs")["jobs"], &json!([job]), "the jobs");
         // Two brokers are down. Only a leader that heals notes that they are now too many.
-        Request::post("/alter_healing", &json!({ "maxDown": 1 })).ask(addr).expect(200);
+        let limit = Request::post("/alter_healing", &json!({ "maxDown": 1 }));
+        assert_eq!(limit.ask(addr).status, 204);
         wait_for("a hold", || get("/get_history").to_string().find("brokers 3,5 are down"));
     }
 }
@@ -250,6 +292,10 @@ fn a_backup_and_a_restored_directory_keep_their_topics_and_tokens() {
             command.args(["--auth", "--admin-token-file"]).arg(&admin);
             cluster.run(1, command);
             cluster.wait_until_ready(1);
+            let secret = fs::read_to_string(&admin).expect("a token");
+            let status = Request::get("/cluster");
+            let status = status.header("authorization", &format!("Bearer {}", secret.trim()));
+            assert_eq!(status.ask(addr).expect(200)["activeVersion"]["machine"], 4, "{name}");
             for (secret, role) in &tokens {
                 let get = |path| {
                     Request::get(path)

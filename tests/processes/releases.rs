@@ -1,4 +1,4 @@
-//! The directories and programs of earlier releases. `recorded` opens the data from format 5 on.
+//! The directories and programs of earlier releases. `recorded` and `tails` open further data.
 //! `.ci/release upgrades` builds the programs, and runs the ignored tests.
 
 use std::fs;
@@ -10,13 +10,21 @@ use serde_json::{Value, json};
 
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};
-use crate::formats::{answers, releases, unpack};
+use crate::formats::{Release, answers, releases, unpack};
 use crate::procedure::{follow, inspect, refuses, succeeds};
-use crate::recorded::Recording;
+use crate::recorded::{Recording, assert_floor};
 use crate::writers::{self, Writers};
 
-fn active_format(cluster: &Cluster) -> Value {
-    cluster.node(1).cluster().expect("a status")["activeVersion"]["format"].clone()
+const HOLD: (&str, &str) = ("YAKT_NODE_HOLD_VERSION", "4");
+const SOON: (&str, &str) = ("YAKT_NODE_UPGRADE_AFTER", "1s");
+
+/// A program, and its environment variables.
+type Program<'a> = (&'a Path, &'a [(&'a str, &'a str)]);
+
+fn wait_for_the_newest_version(cluster: &Cluster) {
+    for node in cluster.up() {
+        wait_for("version 5", || (node.cluster()?["activeVersion"]["machine"] == 5).then_some(()));
+    }
 }
 
 /// Whether `new` has every field of `old`, a record of release 0.1.0. An empty ISR may have gained
@@ -76,8 +84,7 @@ fn three_directories_of_format_1_open_whole_and_reach_the_same_state() {
     cluster.restart(4);
     cluster.wait_until_whole();
     assert_same_records(&cluster, &answers["records"]);
-    follow(&mut cluster, "upgrade");
-    assert_eq!(active_format(&cluster), yakt::machine::Version::FORMAT_NEWEST);
+    assert_floor(&cluster);
 
     // Broker 33 was fenced as the last in-sync replica of a partition.
     let node = cluster.node(4).http;
@@ -143,16 +150,27 @@ fn a_directory_of_format_4_opens_whole_and_passes_its_data_to_a_new_member() {
     taken.ask(cluster.node(2).http).expect(409);
     Request::post("/create_topic", &json!({"name": "new"})).ask(cluster.node(2).http).expect(201);
 
-    assert_eq!(active_format(&cluster), 4, "only an operator may end the way back");
+    assert_floor(&cluster);
     cluster.kill(2);
     cluster.restart(2);
     cluster.wait_until_whole();
     let outputs = follow(&mut cluster, "upgrade");
     assert!(
-        outputs[0].contains("active: format 4") && outputs[1].contains("now has format 6"),
+        outputs[0].contains("active: format 6 and machine version 4")
+            && outputs[1].contains("now has format 6 and machine version 5"),
         "{outputs:?}"
     );
     assert!(follow(&mut cluster, "upgrade")[1].contains("already has format 6"));
+}
+
+/// The release from which a cluster upgrades node by node.
+fn last_release() -> Release {
+    releases().last().expect("a release")
+}
+
+/// The releases from 0.2.0 on whose clusters are below the floor.
+fn releases_below_the_floor() -> impl Iterator<Item = Release> {
+    releases().filter(|release| (4..6).contains(&release.format))
 }
 
 /// The program of `release`.
@@ -163,14 +181,14 @@ fn program(release: &str) -> PathBuf {
 }
 
 /// Starts node `id` with `program`.
-fn start(cluster: &mut Cluster, id: u64, program: &Path) {
+fn start(cluster: &mut Cluster, id: u64, (program, variables): Program<'_>) {
     let mut command = Command::new(program);
-    command.args(cluster.command(id).get_args());
+    command.args(cluster.command(id).get_args()).envs(variables.iter().copied());
     cluster.run(id, command);
 }
 
 /// Restarts node `id` with `program`, and waits for the cluster.
-fn change(cluster: &mut Cluster, id: u64, program: &Path) {
+fn change(cluster: &mut Cluster, id: u64, program: Program<'_>) {
     assert!(cluster.terminate(id).success());
     start(cluster, id, program);
     cluster.wait_until_whole();
@@ -199,7 +217,7 @@ fn hand_over(cluster: &Cluster, from: u64, to: u64) {
 }
 
 /// Makes `leader` send its snapshot to a new node `id` with `program`.
-fn replace(cluster: &mut Cluster, leader: u64, id: u64, program: &Path) {
+fn replace(cluster: &mut Cluster, leader: u64, id: u64, program: Program<'_>) {
     transfer(cluster, leader);
     let node = cluster.node(leader).http;
     take_snapshot(node);
@@ -216,124 +234,125 @@ fn replace(cluster: &mut Cluster, leader: u64, id: u64, program: &Path) {
     );
 }
 
-#[test]
-#[ignore = "needs the programs of the releases from 0.3.0 on"]
-fn a_cluster_of_a_pinned_release_upgrades_node_by_node_under_load() {
-    for release in releases().filter(|release| release.recording().is_some()) {
-        let (old, new) = (program(release.name), crate::yakt());
-        let mut cluster = Cluster::plan(&old, crate::scratch_dir(), 5);
-        // With the default timeouts, a stall of 80 ms on a busy machine can cost a term.
-        cluster.flags = &["--heartbeat-interval", "200"];
-        cluster.restart_all();
-        cluster.wait_until_whole();
-        let writers = Writers::start("topic", &cluster.addrs());
-        writers.wait_for_progress(2_500);
-        // The new nodes are first a minority, and then a majority. So each program needs the votes
-        // of the other one.
-        for id in 1..=4 {
-            change(&mut cluster, id, new);
-            for (from, to) in [(5, id), (id, 5)] {
-                hand_over(&cluster, from, to);
-                writers.wait_for_progress(50);
-            }
-        }
-        replace(&mut cluster, 5, 4, new);
-        replace(&mut cluster, 2, 5, &old);
-        change(&mut cluster, 5, new);
+/// Five nodes of `program`.
+fn five(program: Program<'_>) -> Cluster {
+    let mut cluster = Cluster::plan(program.0, crate::scratch_dir(), 5);
+    // With the default timeouts, a stall of 80 ms on a busy machine can cost a term.
+    cluster.flags = &["--heartbeat-interval", "200"];
+    (1..=5).for_each(|id| start(&mut cluster, id, program));
+    cluster.wait_until_whole();
+    cluster
+}
 
-        // Each node rolls back as the leader, with a log and a snapshot of the new program.
-        for id in 1..=5 {
-            transfer(&cluster, id);
-            take_snapshot(cluster.node(id).http);
-            writers.wait_for_progress(50);
-            change(&mut cluster, id, &old);
-        }
-        for id in 1..=5 {
-            writers.wait_for_progress(50);
-            change(&mut cluster, id, new);
-        }
-        assert_eq!(active_format(&cluster), release.format);
-        follow(&mut cluster, "upgrade");
-        assert_eq!(active_format(&cluster), yakt::machine::Version::FORMAT_NEWEST);
+/// Restarts one node after the other with `program`.
+fn roll(cluster: &mut Cluster, writers: &Writers, program: Program<'_>) {
+    for id in 1..=5 {
+        change(cluster, id, program);
         writers.wait_for_progress(50);
-        writers::assert_kept(&cluster, &writers.finish());
     }
 }
 
-#[test]
-#[ignore = "needs the programs of the releases from 0.3.0 on"]
-fn nodes_of_a_pinned_release_share_tokens_and_kafka_state_with_ours() {
-    for release in releases() {
-        let Some(folder) = release.recording() else { continue };
-        let mut recording = Recording::unpack(&format!("{folder}/kafka"));
-        recording.start([&program(release.name), crate::yakt(), crate::yakt()], &[]);
-        recording.assert_answers();
-        for (leader, asked) in [(1, 2), (2, 1)] {
-            recording.lead(leader);
-            let name = format!("under-{leader}");
-            for (write, body, read) in [
-                ("/cluster/tokens", json!({ "name": name, "role": "read" }), "/cluster/tokens"),
-                ("/alter_scram_user", json!({ "name": name, "password": "p" }), "/get_scram_users"),
-                ("/create_topic", json!({ "name": name, "partitions": 2 }), "/get_topics"),
-            ] {
-                let answer = Request::post(write, &body).ask(recording.cluster.node(asked).http);
-                assert!(answer.status < 300, "{}", answer.text());
-                for addr in recording.cluster.addrs() {
-                    assert!(
-                        Request::get(read).ask(addr).text().contains(&name),
-                        "{read} at {addr}"
-                    );
-                }
-            }
-        }
+/// Each node rolls back as the leader, with a log and a snapshot of the new program.
+fn roll_back(cluster: &mut Cluster, writers: &Writers, old: Program<'_>) {
+    for id in 1..=5 {
+        transfer(cluster, id);
+        take_snapshot(cluster.node(id).http);
+        writers.wait_for_progress(50);
+        change(cluster, id, old);
     }
 }
 
+/// Checks that `old` exits on the directory of node 4, and that the new program still opens it.
+fn assert_no_way_back(cluster: &mut Cluster, old: &Path, code: i32) {
+    assert!(cluster.terminate(4).success());
+    start(cluster, 4, (old, &[]));
+    assert_eq!(cluster.wait(4).code(), Some(code));
+    start(cluster, 4, (crate::yakt(), &[]));
+    cluster.wait_until_whole();
+}
+
 #[test]
-#[ignore = "needs the program of release 0.2.0"]
-fn a_cluster_of_release_0_2_0_upgrades_node_by_node_under_load() {
-    let (old, new) = (program("0.2.0"), crate::yakt());
-    let mut cluster = Cluster::start(&old, crate::scratch_dir(), 5);
+#[ignore = "needs the program of the last release"]
+fn five_nodes_of_a_pinned_release_roll_forth_and_back_and_then_upgrade_by_themselves() {
+    let released = program(last_release().name);
+    let (old, new): (Program<'_>, Program<'_>) = ((&released, &[]), (crate::yakt(), &[]));
+    let mut cluster = five(old);
     let writers = Writers::start("topic", &cluster.addrs());
     // A leader keeps the last 2,000 entries, so only a longer log needs a snapshot.
-    writers.wait_for_progress(2_500);
-    let [first, second] = [1, 2].map(|id| cluster.node(id).http.to_string());
-    change(&mut cluster, 2, new);
-    change(&mut cluster, 3, new);
-    replace(&mut cluster, 1, 4, new);
-    replace(&mut cluster, 2, 5, &old);
-    transfer(&cluster, 5);
-    refuses(&cluster, &["upgrade", &first], "runs an older release");
-    refuses(
-        &cluster,
-        &["upgrade", &second],
-        "node 1 supports only format 4 and machine version 1, node 5",
-    );
-    succeeds(&cluster, &["backup", "mixed.backup", "--addr", &second]);
-    transfer(&cluster, 3);
-    take_snapshot(cluster.node(3).http);
-    change(&mut cluster, 3, &old);
-    for id in [3, 5, 1] {
+    (0..5).for_each(|_| writers.wait_for_progress(500));
+    // The new nodes are first a minority, and then a majority. So each program needs the votes of
+    // the other one.
+    for id in 1..=4 {
         change(&mut cluster, id, new);
-        writers.wait_for_progress(50);
+        for (from, to) in [(5, id), (id, 5)] {
+            hand_over(&cluster, from, to);
+            writers.wait_for_progress(50);
+        }
     }
-    follow(&mut cluster, "upgrade");
-    assert_eq!(active_format(&cluster), yakt::machine::Version::FORMAT_NEWEST);
-    writers.wait_for_progress(50);
+    replace(&mut cluster, 5, 4, new);
+    replace(&mut cluster, 2, 5, old);
+    for id in [1, 5] {
+        let addr = cluster.node(id).http.to_string();
+        refuses(&cluster, &["upgrade", &addr], "node 5 supports only");
+        succeeds(&cluster, &["backup", &format!("mixed-{id}.backup"), "--addr", &addr]);
+    }
+    change(&mut cluster, 5, new);
+    roll_back(&mut cluster, &writers, old);
+    assert_floor(&cluster);
 
-    assert!(cluster.terminate(4).success());
-    start(&mut cluster, 4, &old);
-    assert!(!cluster.wait(4).success());
-    assert!(cluster.node(4).log().contains("format version 6 is newer than 4"));
-    start(&mut cluster, 4, new);
-    cluster.wait_until_whole();
+    roll(&mut cluster, &writers, (crate::yakt(), &[SOON]));
+    wait_for_the_newest_version(&cluster);
+    assert_no_way_back(&mut cluster, &released, 5);
+    writers.wait_for_progress(50);
     writers::assert_kept(&cluster, &writers.finish());
 }
 
 #[test]
-#[ignore = "needs the program of release 0.1.0"]
-fn a_cluster_of_release_0_1_0_that_is_killed_under_load_continues() {
-    let mut cluster = Cluster::start(&program("0.1.0"), crate::scratch_dir(), 5);
+#[ignore = "needs the program of the last release"]
+fn five_nodes_of_a_pinned_release_keep_the_way_back_while_the_version_is_held() {
+    let (released, held) = (program(last_release().name), &[HOLD, SOON]);
+    let mut cluster = five((&released, held));
+    let writers = Writers::start("topic", &cluster.addrs());
+    roll(&mut cluster, &writers, (crate::yakt(), held));
+    let hold = "machine version 4 is held by node 1, node 2, node 3, node 4, node 5";
+    wait_for(hold, || cluster.node(1).cluster()?["warnings"].to_string().find(hold));
+    roll_back(&mut cluster, &writers, (&released, held));
+    roll(&mut cluster, &writers, (crate::yakt(), held));
+    assert_floor(&cluster);
+
+    roll(&mut cluster, &writers, (crate::yakt(), &[SOON]));
+    wait_for_the_newest_version(&cluster);
+    writers.wait_for_progress(50);
+    writers::assert_kept(&cluster, &writers.finish());
+}
+
+#[test]
+#[ignore = "needs the program of the last release"]
+fn nodes_of_a_pinned_release_share_tokens_and_kafka_state_with_ours() {
+    let release = last_release();
+    let mut recording = Recording::unpack(&format!("{}/kafka", release.folder()));
+    recording.start([&program(release.name), crate::yakt(), crate::yakt()], &[]);
+    recording.assert_answers();
+    for (leader, asked) in [(1, 2), (2, 1)] {
+        recording.lead(leader);
+        let name = format!("under-{leader}");
+        for (write, body, read) in [
+            ("/cluster/tokens", json!({ "name": name, "role": "read" }), "/cluster/tokens"),
+            ("/alter_scram_user", json!({ "name": name, "password": "p" }), "/get_scram_users"),
+            ("/create_topic", json!({ "name": name, "partitions": 2 }), "/get_topics"),
+        ] {
+            let answer = Request::post(write, &body).ask(recording.cluster.node(asked).http);
+            assert!(answer.status < 300, "{}", answer.text());
+            for addr in recording.cluster.addrs() {
+                assert!(Request::get(read).ask(addr).text().contains(&name), "{read} at {addr}");
+            }
+        }
+    }
+}
+
+/// Kills five nodes of `release` under load, and starts the new program on each directory.
+fn stop_and_start(release: &str) -> Cluster {
+    let mut cluster = Cluster::start(&program(release), crate::scratch_dir(), 5);
     let writers = Writers::start("topic", &cluster.addrs());
     for id in [1, 3] {
         writers.wait_for_progress(100);
@@ -341,9 +360,68 @@ fn a_cluster_of_release_0_1_0_that_is_killed_under_load_continues() {
     }
     writers.wait_for_progress(100);
     (1..=5).for_each(|id| cluster.kill(id));
-    (1..=5).for_each(|id| start(&mut cluster, id, crate::yakt()));
+    (1..=5).for_each(|id| start(&mut cluster, id, (crate::yakt(), &[])));
     cluster.wait_until_whole();
+    assert_floor(&cluster);
     writers.wait_for_progress(100);
-    follow(&mut cluster, "upgrade");
     writers::assert_kept(&cluster, &writers.finish());
+    cluster
+}
+
+#[test]
+#[ignore = "needs the program of release 0.1.0"]
+fn five_nodes_of_a_pinned_release_with_format_1_continue_after_a_stop() {
+    stop_and_start("0.1.0");
+}
+
+#[test]
+#[ignore = "needs the programs of the releases from 0.2.0 on"]
+fn five_nodes_of_a_pinned_release_below_the_floor_continue_after_a_stop() {
+    for release in releases_below_the_floor() {
+        let code = if release.format == 4 { 1 } else { 5 };
+        assert_no_way_back(&mut stop_and_start(release.name), &program(release.name), code);
+    }
+}
+
+#[test]
+#[ignore = "needs the programs of the releases from 0.2.0 on"]
+fn five_nodes_of_a_pinned_release_below_the_floor_roll_through_the_last_release() {
+    let last = program(last_release().name);
+    for release in releases_below_the_floor() {
+        let mut cluster = five((&program(release.name), &[]));
+        let writers = Writers::start("topic", &cluster.addrs());
+        roll(&mut cluster, &writers, (&last, &[]));
+        let status = cluster.node(1).cluster().expect("a status");
+        assert_eq!(status["activeVersion"]["format"], release.format);
+        roll(&mut cluster, &writers, (crate::yakt(), &[]));
+        assert_floor(&cluster);
+        writers::assert_kept(&cluster, &writers.finish());
+    }
+}
+
+#[test]
+#[ignore = "needs the programs of the releases from 0.2.0 on"]
+fn the_last_node_of_a_pinned_release_below_the_floor_takes_writes_while_the_others_name_the_way() {
+    let way = "Stop all nodes, and start the new program on each; or upgrade to 0.5.0 first";
+    for release in releases_below_the_floor() {
+        let mut cluster = five((&program(release.name), &[]));
+        let writers = Writers::start("topic", &[cluster.node(5).http]);
+        for id in 1..=4 {
+            // A leader that stops hands over to any voter, also to one with the new program.
+            transfer(&cluster, id);
+            assert!(cluster.terminate(id).success());
+            start(&mut cluster, id, (crate::yakt(), &[]));
+            let addr = cluster.node(id).http;
+            wait_for(way, || Request::get("/readyz").send(addr).ok()?.text().find(way));
+            writers.wait_for_progress(50);
+            let create = Request::post("/create_topic", &json!({ "name": "refused" }));
+            let refusal = create.ask(addr).expect(409);
+            assert_eq!(refusal["code"], "upgrade_needed");
+            assert!(refusal["detail"].to_string().contains(way), "{refusal}");
+        }
+        change(&mut cluster, 5, (crate::yakt(), &[]));
+        assert_floor(&cluster);
+        writers.wait_for_progress(50);
+        writers::assert_kept(&cluster, &writers.finish());
+    }
 }
