@@ -313,6 +313,7 @@ mod tests {
             "kafka_upgrade",
             "healing",
             "takeover",
+            "takeover_upgrade",
             "migration",
         ];
         names.retain(|name| !own.contains(name));

@@ -135,11 +135,12 @@ impl From<ProposeError> for Problem {
                 Self::internal()
             }
             ProposeError::TooNew { .. }
-            | ProposeError::TooOld(_)
             | ProposeError::FormatTooOld { .. }
             | ProposeError::UnknownToLeader(_) => {
                 Self::new(Code::UPGRADE_NEEDED, error.to_string())
             }
+            // Another node may take the write, or may have taken an earlier attempt.
+            ProposeError::TooOld(reason) => Self::new(Code::NO_LEADER, reason),
             ProposeError::MachineFault(reason) => Self::new(Code::MACHINE_FAULT, reason),
             // Any other code would tell the caller that nothing was changed.
             ProposeError::OutputLost(_) => Self::new(Code::OUTCOME_UNKNOWN, error.to_string()),

@@ -1,6 +1,5 @@
 //! A machine with cluster time, a history and an idempotency table.
 
-use std::borrow::Cow;
 use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
@@ -66,7 +65,7 @@ struct Head<'a> {
     active: Option<(u32, uuid::Uuid, u64)>,
     last_stamp: Timestamp,
     history: &'a History,
-    answered: Vec<Cow<'a, Remembered>>,
+    answered: Vec<&'a Remembered>,
 }
 
 #[expect(clippy::ref_option, reason = "serde's signature")]
@@ -318,7 +317,7 @@ impl<M: Machine> Replicated<M> {
             active: self.active().written(),
             last_stamp: self.last_stamp,
             history: &self.history,
-            answered: self.answered.iter().map(Cow::Borrowed).collect(),
+            answered: self.answered.iter().collect(),
         };
         let terms = Some(&self.terms).filter(|terms| !terms.is_empty() || !self.tokens.is_empty());
         (head, Tail { terms, tokens: &self.tokens })
@@ -432,20 +431,10 @@ impl<M: Machine> Replicated<M> {
     /// even if one of them started from the other's snapshot. Computing it costs as much as a
     /// snapshot.
     pub fn digest(&self) -> u64 {
-        let (mut head, tail) = self.envelope();
-        for remembered in &mut head.answered {
-            if let Some(code) = self.machine.hashed_refusal(&remembered.output) {
-                remembered.to_mut().output = code.to_le_bytes().to_vec().into();
-            }
-        }
-        let Version { format, machine, .. } = self.active_version();
         let mut hash = Xxh3Default::new();
-        let (Ok(()), _) = in_form(machine, || {
-            let hashed = (head, self.machine.written(), tail);
-            codec::encode_in_pieces_as(format, &hashed, DIGEST_PIECE_BYTES, |piece| {
-                hash.update(piece);
-                Ok::<_, std::convert::Infallible>(())
-            })
+        let Ok(()) = self.encode_in_pieces(DIGEST_PIECE_BYTES, |piece| {
+            hash.update(piece);
+            Ok::<_, std::convert::Infallible>(())
         });
         hash.digest()
     }

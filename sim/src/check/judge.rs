@@ -71,6 +71,11 @@ pub trait Judge: Any + Debug + Send {
         None
     }
 
+    /// Whether the service must not activate a version by itself in `state`, the newest one.
+    fn is_switching(&self, _state: &dyn Inspect) -> bool {
+        false
+    }
+
     /// A node installed a snapshot that ends at `index`.
     fn installed(&mut self, _index: u64, _state: &dyn Inspect) {}
 

@@ -223,6 +223,7 @@ impl Watch {
             }
             Step::Appended(entries) => {
                 seen.removals.appended(nanos(), entries);
+                seen.upgrades.appended(nanos(), node, entries);
                 seen.raft.appended(node, entries)
             }
             Step::Truncated(from) => {
@@ -378,7 +379,7 @@ impl Watch {
     pub(crate) fn ended(&self, node: NodeId) {
         let mut seen = self.lock();
         seen.removals.ended(nanos(), node);
-        seen.upgrades.ended(nanos(), node);
+        seen.upgrades.programs.ended(nanos(), node);
     }
 
     /// The process of `node` has ended, because it takes itself for removed.
@@ -386,9 +387,19 @@ impl Watch {
         self.lock().judge_members(|members| members.stops_removed(nanos(), node));
     }
 
-    /// The new process of `node` runs the earlier program of the service, or the present one.
-    pub(crate) fn runs(&self, node: NodeId, is_previous: bool) {
-        self.lock().upgrades.runs(nanos(), node, is_previous);
+    /// The new process of `node` runs `program`.
+    pub(crate) fn runs(&self, node: NodeId, program: upgrades::Program) {
+        self.lock().upgrades.programs.runs(nanos(), node, program);
+    }
+
+    /// The process of `node` is paused or slowed down.
+    pub(crate) fn slowed(&self, node: NodeId) {
+        self.lock().upgrades.programs.slowed(node);
+    }
+
+    /// See [`Judge::is_switching`].
+    pub(crate) fn is_switching(&self) -> bool {
+        self.lock().upgrades.is_switching()
     }
 
     /// The earlier program on `node` has stopped, because it does not support the active version.
@@ -596,13 +607,14 @@ impl Seen {
         state: &dyn Inspect,
     ) -> Result<(), String> {
         self.raft.applied(node, entry.log_id)?;
-        self.upgrades.applied(nanos(), entry.log_id.index, state);
         // A judge assumes a single history, so it may panic on entries that are applied after a
         // fork.
         if !self.raft.has_forked() {
             self.state.applied(node, entry.log_id, reply, state, self.judge.as_mut())?;
             self.judge.answered(nanos(), entry, reply, state)?;
         }
+        let is_switching = || self.judge.is_switching(state);
+        self.upgrades.applied(nanos(), (entry.log_id, reply), state, is_switching)?;
         match &entry.payload {
             EntryPayload::Membership(members) => self.addresses.applied(node, members),
             _ => Ok(()),
@@ -626,8 +638,8 @@ impl Seen {
     /// Counts the direction of a snapshot that `node` has received during an upgrade.
     fn note_programs(&self, node: NodeId) {
         let leader = self.facts.leaders.values().next_back().map(|(_, leader)| *leader);
-        let from = leader.and_then(|leader| self.upgrades.is_previous(leader));
-        if let Some((from, to)) = from.zip(self.upgrades.is_previous(node)) {
+        let from = leader.and_then(|leader| self.upgrades.programs.is_previous(leader));
+        if let Some((from, to)) = from.zip(self.upgrades.programs.is_previous(node)) {
             yakt::sometimes!("a snapshot passes from the old program to the new one", from && !to);
             yakt::sometimes!("a snapshot passes from the new program to the old one", !from && to);
         }

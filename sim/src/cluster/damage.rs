@@ -101,6 +101,7 @@ impl Cluster {
     /// its shutdown deadline.
     pub fn begin_slow(&self, id: NodeId) {
         self.end_copy(id);
+        self.watch.slowed(id);
         let mut inner = self.lock();
         inner.slow.begin(id);
         if let Some(process) = inner.processes.get_mut(&id) {

@@ -112,8 +112,7 @@ struct Inner {
     misplaced: BTreeMap<NodeId, String>,
     /// Nodes with a running copy of their directory.
     copies: BTreeSet<NodeId>,
-    /// Nodes that start with the earlier program of the service.
-    previous: BTreeSet<NodeId>,
+    installed: programs::Installed,
     /// Nodes that start with the option `non_voter`.
     non_voters: BTreeSet<NodeId>,
     /// The last leader.
@@ -142,13 +141,11 @@ impl Counts {
 }
 
 /// A server process.
-#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 struct Process {
     node: Arc<dyn Server>,
     /// The processes of a node are numbered from 1.
     life: u64,
-    /// Whether the process runs the earlier program of the service.
-    is_previous: bool,
+    program: crate::check::upgrades::Program,
     /// Whether the process was told to stop.
     told_to_stop: bool,
     /// Whether the process may end with an error.

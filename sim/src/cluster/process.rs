@@ -13,6 +13,7 @@ use yakt::raft::storage::OpenError;
 use super::{Cluster, POLL_INTERVAL, Process};
 use crate::check::exemptions::{BREACH, FAULTY_HOST, LATE_STOP, SECOND_DIRECTORY};
 use crate::check::nanos;
+use crate::check::upgrades::Program;
 use crate::cluster::service::Server;
 use crate::record::Violation;
 use crate::record::coverage::{Count, Site};
@@ -55,13 +56,8 @@ impl Cluster {
         let cluster = self.clone();
         self.watch.recorder().note(Some(host(id)), "start", || "starts".to_owned());
         drop(self.world.start(&host(id), move |env| {
-            let (service, is_previous) = (cluster.service, cluster.lock().previous.contains(&id));
-            let node = if is_previous {
-                service.previous_node(env.clone(), options)
-            } else {
-                service.node(env.clone(), options)
-            };
-            let life = cluster.process_started(id, Arc::clone(&node), is_previous);
+            let (node, program) = cluster.load_program(env.clone(), options);
+            let life = cluster.process_started(id, Arc::clone(&node), program);
             async move {
                 rt::detach::<SimEnv>(watch_leadership(Arc::clone(&node), cluster.clone()));
                 let result = serve(&env, node.as_ref()).await;
@@ -108,9 +104,9 @@ impl Cluster {
         self.lock().non_voters.contains(&id)
     }
 
-    fn process_started(&self, id: NodeId, node: Arc<dyn Server>, is_previous: bool) -> u64 {
+    fn process_started(&self, id: NodeId, node: Arc<dyn Server>, program: Program) -> u64 {
         self.watch.started(id);
-        self.watch.runs(id, is_previous);
+        self.watch.runs(id, program);
         let mut inner = self.lock();
         let life = inner.lives.entry(id).or_default();
         *life += 1;
@@ -120,8 +116,10 @@ impl Cluster {
         let may_fail =
             inner.failing.any(id) || inner.exhausted.any(id) || inner.rotten.contains(&id);
         let may_stop_late = inner.slow.any(id);
-        let process =
-            Process { node, life, is_previous, told_to_stop: false, may_fail, may_stop_late };
+        if may_stop_late {
+            self.watch.slowed(id);
+        }
+        let process = Process { node, life, program, told_to_stop: false, may_fail, may_stop_late };
         inner.processes.insert(id, process);
         life
     }
@@ -142,7 +140,7 @@ impl Cluster {
                 && matches!(result, Err(RunError::Refused(why)) if why.contains(OTHER_DIRECTORY));
             let is_breach =
                 matches!(result, Err(RunError::Breach(_) | RunError::Open(OpenError::Condemned)));
-            let is_outdated = process.is_previous && super::programs::is_outdated(result);
+            let is_outdated = process.program.is_previous && super::programs::is_outdated(result);
             let expected = match &result {
                 // The checker of upgrades decides whether the version was active by then.
                 _ if is_outdated => true,
@@ -166,7 +164,7 @@ impl Cluster {
             if is_outdated {
                 // The operator installs the present program.
                 self.watch.stops_outdated(id);
-                inner.previous.remove(&id);
+                inner.installed.previous.remove(&id);
                 inner.ended.insert(id);
             } else if matches!(result, Err(RunError::Open(OpenError::Corrupt(_))))
                 && inner.rotten.contains(&id)

@@ -55,6 +55,7 @@ impl Cluster {
         }
         let inner = &mut *self.lock();
         inner.non_voters.clear();
+        inner.installed.renew();
         for nodes in
             [&mut inner.destroyed, &mut inner.replaced, &mut inner.relapsed, &mut inner.leaving]
         {

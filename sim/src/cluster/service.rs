@@ -50,6 +50,11 @@ pub trait Service: Sync {
         self.node(env, options)
     }
 
+    /// The oldest version that the present program serves, if that activates versions by itself.
+    fn floor(&self) -> Option<yakt::machine::Version> {
+        None
+    }
+
     /// The `sometimes!` sites that a sweep must reach.
     fn required_sites(&self) -> &[&str] {
         &[]

@@ -209,6 +209,7 @@ impl Stage {
                 Step::Install { node, is_previous, restart, lags } => {
                     self.install(id(node), is_previous, restart, lags).await;
                 }
+                Step::HoldVersion { node, holds } => self.cluster.hold_version(id(node), holds),
                 Step::AskEarly { node, at } => self.ask_early(id(node), id(at)).await,
                 Step::Activate { first, meanwhile } => self.activate(first, meanwhile).await,
             }

@@ -148,6 +148,13 @@ pub struct Settings {
     /// them.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub buggify: u64,
+    /// [`yakt::node::NodeOptions::upgrade_after`]. With it, the operator does not ask for an
+    /// activation, but waits for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade_after_millis: Option<u64>,
+    /// The newest format of the earlier program, if that is not the present one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_format: Option<u8>,
 }
 
 /// The default for schedules from before this setting existed.

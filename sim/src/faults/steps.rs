@@ -22,10 +22,12 @@ pub enum Step {
     /// The node gets the earlier program or the present one, and `restart` ends its process. With
     /// `lags`, it stays down until it needs a snapshot.
     Install { node: NodeId, is_previous: bool, restart: Fault, lags: bool },
-    /// The operator asks node `at` for the activation as soon as `node` runs the earlier program.
-    /// The others then still remember that node's last report.
+    /// The operator asks node `at` for the activation as soon as `node` runs the earlier program,
+    /// or holds its version. The others then still remember that node's last report.
     AskEarly { node: NodeId, at: NodeId },
-    /// The operator asks one node after the other, until the new version is active.
+    /// From its next start on, the node holds the version of the earlier program, or no version.
+    HoldVersion { node: NodeId, holds: bool },
+    /// The operator asks one node after the other, or waits, until the new version is active.
     Activate { first: NodeId, meanwhile: Option<Replacement> },
 }
 

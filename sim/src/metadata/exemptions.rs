@@ -10,10 +10,10 @@ pub(super) const ONE_LOG: &str = "two quorums";
 table! {
     NO_OBJECTS = skip(OBJECTS,
         &["retries", "fleet", "polling_fleet", "mixed", "kafka", "kafka_upgrade", "healing", "takeover",
-            "migration"],
+            "takeover_upgrade", "migration"],
         "the search knows only the writes of swarm's clients; the model judges all");
     NO_FLEET_END = skip(FLEET_END, &["mixed"], "swarm's clients register brokers that never replicate");
-    NO_QUIET_END = skip(QUIET_END, &["healing", "takeover", "migration"],
+    NO_QUIET_END = skip(QUIET_END, &["healing", "takeover", "takeover_upgrade", "migration"],
         "it would double the cost of a run, and meet no switch and no job");
     NO_ONE_LOG = skip(ONE_LOG, &["kafka", "kafka_upgrade", "healing"],
         "there is one quorum, and the model judges each fetched record");

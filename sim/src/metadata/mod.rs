@@ -71,7 +71,7 @@ const POLLING_FLEET: Scenario = scenario!(
 )
 .long();
 
-const DRAWN: [Scenario; 9] = [
+const DRAWN: [Scenario; 10] = [
     scenario!(
         "retries",
         retries::THEME,
@@ -95,7 +95,7 @@ const DRAWN: [Scenario; 9] = [
     scenario!(
         "kafka_upgrade",
         kafka::theme(15..60, 150),
-        [Tools, Brokers, BrokerFaults, Jobs, Upgrader],
+        [Tools, Brokers, BrokerFaults, Jobs, Upgrader, Rescuer],
         "like kafka, while the nodes change from the previous program, and the levels rise"
     )
     .long(),
@@ -111,6 +111,13 @@ const DRAWN: [Scenario; 9] = [
         [Controllers, Brokers, Switcher],
         "the nodes shadow Kafka's controllers, take over and hand back, while both sides fail"
     ),
+    scenario!(
+        "takeover_upgrade",
+        kafka::theme(20..45, 60),
+        [Controllers, Brokers, Switcher],
+        "like takeover, while the nodes change from the previous program to this one"
+    )
+    .long(),
     scenario!(
         "migration",
         kafka::theme(50..70, 60),

@@ -138,8 +138,13 @@ impl Service for MetadataService {
 
     /// This program, limited to the versions of the previous release.
     fn previous_node(&self, env: SimEnv, mut options: NodeOptions) -> Arc<dyn Server> {
-        options.newest_version = Some(PREVIOUS_VERSION);
+        let format = options.newest_version.unwrap_or(PREVIOUS_VERSION).format;
+        options.newest_version = Some(Version::new(format, PREVIOUS_VERSION.machine));
         self.node(env, options)
+    }
+
+    fn floor(&self) -> Option<Version> {
+        Some(PREVIOUS_VERSION)
     }
 
     fn judge(&self) -> Box<dyn Judge> {

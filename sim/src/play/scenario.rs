@@ -11,7 +11,7 @@ use std::pin::Pin;
 use super::run::Run;
 use crate::cluster::service::Service;
 use crate::faults::Schedule;
-use crate::faults::draw::{Theme, draw_upgrade, is_upgrade};
+use crate::faults::draw::{Theme, draw_upgrade, is_upgrade, vary_upgrade};
 use crate::faults::stage::upgrade;
 use crate::load::Clients;
 use crate::record::Violation;
@@ -173,6 +173,9 @@ impl Scenario {
         }
         if let Source::Extended(_, extend) | Source::Shaped(_, _, extend) = self.source {
             extend(&mut schedule);
+        }
+        if let Some(floor) = self.system.floor().filter(|_| is_upgrade(self.name)) {
+            vary_upgrade(&mut schedule, floor);
         }
         schedule.faults.sort_by_key(|planned| planned.at);
         Some(schedule)

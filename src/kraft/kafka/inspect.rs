@@ -9,7 +9,7 @@ use super::protocol::batch::EncodedRecord;
 use super::protocol::records::LogRecord;
 use super::{render, snapshots};
 use crate::codec::DecodeError;
-use crate::kraft::metadata::{Change, Command, State, Uuid};
+use crate::kraft::metadata::{Change, Command, Phase, State, Uuid};
 use crate::machine::command::{self, Label};
 use crate::machine::{Machine, Proposal};
 
@@ -94,4 +94,9 @@ pub fn snapshot(state: &State) -> Bytes {
 /// `state` without its jobs, cordons and history, which no record shows.
 pub fn without_jobs(state: &State) -> State {
     state.without_jobs().without_history()
+}
+
+/// The part that the nodes play beside Kafka's controllers.
+pub fn phase(state: &State) -> Phase {
+    state.phase()
 }

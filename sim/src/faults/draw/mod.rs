@@ -10,7 +10,7 @@ use yakt::raft::NodeId;
 use yakt::raft::config::RaftOptions;
 
 use self::fault::ClusterInfo;
-pub(crate) use self::upgrade::{UPGRADE, draw_upgrade, is_upgrade};
+pub(crate) use self::upgrade::{UPGRADE, draw_upgrade, is_upgrade, vary_upgrade};
 use super::{Cut, Fault, Planned, Schedule, Settings, Target};
 use crate::load::{Clients, Demand};
 use crate::record::steps::StepKind;
@@ -418,6 +418,8 @@ fn draw_settings(rng: &mut SeededRng, duration: u64, nodes: NodeId, clocks: bool
         snapshot_chunk_bytes: usize::try_from(spread(rng, 512, 65_536)).unwrap_or(65_536),
         latency_micros: (latency / 4, latency),
         disk_micros: (disk / 8, disk),
+        upgrade_after_millis: None,
+        previous_format: None,
         clock_millis,
         drift_ppm,
         founder_only: false,

@@ -2,6 +2,7 @@
 
 use rand::RngExt;
 use rand::seq::SliceRandom;
+use yakt::machine::Version;
 
 use crate::faults::{Fault, Loss, Replacement, Schedule, Step, Target};
 use crate::world::rng::SeededRng;
@@ -67,4 +68,38 @@ pub(crate) fn draw_upgrade(schedule: &Schedule) -> Vec<Step> {
         steps.extend(switch(rng, node, true));
     }
     steps
+}
+
+/// Varies the upgrade of a service that activates versions by itself:
+///
+/// - The earlier program may lack the format of the `floor`.
+/// - The operator may only wait for the activation.
+/// - One node may hold the version for a while.
+/// - If the cluster is going to be restored, the restore waits for these steps.
+pub(crate) fn vary_upgrade(schedule: &mut Schedule, floor: Version) {
+    let ((rng, end), nodes) = (&mut schedule.planner(0x0a07_0a07), schedule.settings.nodes.max(1));
+    let settings = &mut schedule.settings;
+    settings.previous_format = rng.random_ratio(1, 3).then_some(floor.format - 1);
+    let wait = rng.random_range(200..=200 + *end / 8);
+    settings.upgrade_after_millis = rng.random_ratio(2, 3).then_some(wait);
+    let steps = schedule.upgrade.get_or_insert_default();
+    if settings.upgrade_after_millis.is_some() {
+        steps.retain(|step| !matches!(step, Step::AskEarly { .. }));
+    }
+    let activation = steps.iter().position(|step| matches!(step, Step::Activate { .. }));
+    if let Some(at) = activation.filter(|_| rng.random_ratio(1, 3)) {
+        let node = rng.random_range(1..=nodes);
+        let restart = Fault::Stop { target: Target::Node(node), down: rng.random_range(1..300) };
+        let mut hold = vec![Step::Wait(wait + REPORT_MILLIS)];
+        if settings.upgrade_after_millis.is_none() {
+            hold.push(Step::AskEarly { node, at: rng.random_range(1..=nodes) });
+        }
+        hold.extend([Step::HoldVersion { node, holds: false }, Step::Nodes(restart)]);
+        steps.splice(at..at, hold);
+        steps.insert(0, Step::HoldVersion { node, holds: true });
+    }
+    if schedule.faults.iter().any(|planned| planned.fault.replaces_cluster()) {
+        let steps = std::mem::take(steps);
+        schedule.add(0, steps);
+    }
 }

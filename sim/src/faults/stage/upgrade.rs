@@ -52,11 +52,27 @@ async fn ask(cluster: &Cluster, id: NodeId) -> bool {
     asked.await.unwrap_or(false)
 }
 
-/// Gives every node the present program, after the faults.
+/// Whether node `id` has the newest version of its program. `None` if it is no running member.
+fn is_newest(cluster: &Cluster, id: NodeId) -> Option<bool> {
+    let status = cluster.node(id)?.status();
+    let own = status.nodes.iter().find(|member| member.id == id)?.versions?;
+    Some(Some(own.newest) == status.active_version)
+}
+
+/// Whether the new version is active, as node `id` sees it. Asks for it if the nodes need that.
+async fn bring_about(cluster: &Cluster, id: NodeId) -> bool {
+    if cluster.upgrade_after().is_none() {
+        return ask(cluster, id).await;
+    }
+    !cluster.runs_previous(id) && is_newest(cluster, id) == Some(true)
+}
+
+/// Gives every node the present program without a hold, after the faults.
 pub(super) fn install_everywhere(cluster: &Cluster) {
     for id in 1..=cluster.size() {
         cluster.install(id, false);
-        if cluster.runs_previous(id) {
+        cluster.hold_version(id, false);
+        if cluster.prevents_upgrade(id) {
             cluster.kill(id);
             cluster.start(id);
         }
@@ -67,25 +83,22 @@ pub(super) fn install_everywhere(cluster: &Cluster) {
 ///
 /// # Errors
 ///
-/// A liveness violation if that takes too long, or if a node lacks the version afterwards.
+/// A liveness violation if that takes too long, or if a node lacks the version afterwards. Nodes that
+/// get no request must wait while the service is switching.
 pub(crate) async fn complete(cluster: &Cluster) -> Result<(), Violation> {
-    let deadline = rt::now::<SimEnv>() + cluster.service().recovery_limit();
+    let limit = cluster.service().recovery_limit() + cluster.upgrade_after().unwrap_or_default();
+    let deadline = rt::now::<SimEnv>() + limit;
     for id in (1..=cluster.size()).cycle() {
-        if ask(cluster, id).await {
-            let status = cluster.node(id).map(|node| node.status());
-            let is_newest = status.is_none_or(|status| {
-                let own = status.nodes.iter().find(|member| member.id == id);
-                own.and_then(|own| own.versions)
-                    .is_none_or(|own| Some(own.newest) == status.active_version)
-            });
-            if is_newest {
-                return Ok(());
-            }
+        if bring_about(cluster, id).await && is_newest(cluster, id) != Some(false) {
+            return Ok(());
         }
         if cluster.is_unrecoverable() || cluster.watch().has_forked() {
             return Ok(());
         }
         if rt::now::<SimEnv>() > deadline {
+            if cluster.upgrade_after().is_some() && cluster.watch().is_switching() {
+                return Ok(());
+            }
             break;
         }
         rt::sleep::<SimEnv>(Duration::from_millis(RETRY_MILLIS)).await;
@@ -97,11 +110,11 @@ pub(crate) async fn complete(cluster: &Cluster) -> Result<(), Violation> {
 }
 
 impl Stage {
-    /// Asks one node after the other for the activation, until it succeeds.
+    /// Turns to one node after the other, until the new version is active.
     pub(in crate::faults) async fn activate(&self, first: NodeId, meanwhile: Option<Replacement>) {
         let replacing = meanwhile.map(|it| spawn(self.clone().replace(it)));
         let mut at = self.resolve(Target::Node(first));
-        while !self.is_over() && !ask(&self.cluster, at).await {
+        while !self.is_over() && !bring_about(&self.cluster, at).await {
             at = self.resolve(Target::Node(at + 1));
             self.wait(RETRY_MILLIS).await;
         }
@@ -110,10 +123,10 @@ impl Stage {
         }
     }
 
-    /// Asks node `at` for the activation as soon as node `id` runs the earlier program.
+    /// Asks node `at` for the activation as soon as node `id` prevents it.
     pub(in crate::faults) async fn ask_early(&self, id: NodeId, at: NodeId) {
         for _ in 0..START_MILLIS / 10 {
-            if self.is_over() || self.cluster.runs_previous(id) {
+            if self.is_over() || self.cluster.prevents_upgrade(id) {
                 break;
             }
             self.wait(10).await;

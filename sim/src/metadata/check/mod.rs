@@ -16,9 +16,9 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::{Mutex, PoisonError};
 
-use yakt::kraft::kafka::inspect::Proposed;
+use yakt::kraft::kafka::inspect::{self, Proposed};
 use yakt::machine::{Inspect, Timestamp};
-use yakt::metadata::{KafkaChange, State};
+use yakt::metadata::{KafkaChange, Phase, State};
 use yakt::raft::{LogEntry, Reply};
 
 use self::failover::FailoverCheck;
@@ -162,6 +162,11 @@ impl Judge for MetadataJudge {
             .unwrap_or_else(PoisonError::into_inner)
             .as_mut()
             .map_or(Ok(()), |it| it.applied(&mut self.oracle, entry, reply, state))
+    }
+
+    fn is_switching(&self, state: &dyn Inspect) -> bool {
+        !matches!(inspect::phase(metadata(state)), Phase::Leading | Phase::Shadow)
+            || !self.failover.absent.is_empty()
     }
 
     fn installed(&mut self, index: u64, state: &dyn Inspect) {

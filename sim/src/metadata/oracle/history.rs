@@ -144,6 +144,12 @@ pub(super) fn recovering_in(records: &[Value], model: &Model) -> BTreeSet<String
 
 /// Judges the entry of the command `last`.
 pub(super) fn check_entry(last: &Logged, earlier: &[Logged]) -> Checked {
+    if let Some(before) = earlier.last().map(|it| it.version).filter(|it| *it != last.version) {
+        let entry = last.entry.as_ref().map(|it| json!([it.action, it.changes]));
+        let [before, after] = [before, last.version].map(|it| it.to_string());
+        let expected = json!(["upgrade", [{"field": "machine", "before": before, "after": after}]]);
+        return same("the upgrade in the history", &json!(entry), &expected);
+    }
     let Some(action) = action_of(&last.command.content) else { return Ok(()) };
     let action = (!last.records.is_empty()).then_some(action);
     let found = last.entry.as_ref().map(|it| &it.action);

@@ -25,7 +25,9 @@ use serde_json::{Value, json};
 use yakt::kraft::kafka::inspect::{self, Proposed};
 use yakt::kraft::kafka::protocol::records::LogRecord;
 use yakt::machine::Outcome;
-use yakt::metadata::{Audience, Batch, Change, HistoryEntry, RecordOffset, SnapshotKind, State};
+use yakt::metadata::{
+    Audience, Batch, Change, HistoryEntry, Phase, RecordOffset, SnapshotKind, State,
+};
 use yakt::raft::{LogEntry, Payload, Reply};
 
 pub(super) use self::beliefs::Belief;
@@ -187,6 +189,15 @@ impl Oracle {
     fn note(&mut self, nanos: u64, term: u64, command: Command, output: &Answer, state: &Metadata) {
         let (version, index) = (state.active_version().machine, self.index.unwrap_or_default());
         let placed = placed(&command, state);
+        if self.log.last().is_some_and(|last| last.version != version) {
+            probes::reach_event(match inspect::phase(state) {
+                Phase::Shadow => "a shadow activates a version",
+                Phase::Leading if self.inherited > 0 => "a restored cluster activates a version",
+                Phase::Leading if self.model.has_inherited() => "a version follows a takeover",
+                Phase::Leading => "a leading cluster activates a version",
+                _ => "a version is activated during a switch",
+            });
+        }
         self.model.version = version;
         let inheritance = self.inheritance(&command, output, state);
         let answer = match &inheritance {

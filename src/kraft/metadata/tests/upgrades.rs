@@ -43,17 +43,17 @@ fn only_the_code_of_a_refusal_is_hashed_from_version_5_on() {
 /// The two commands differ only in a UUID, which their refusals name. So their texts differ as
 /// those of two programs would.
 #[test]
-fn nodes_agree_although_the_texts_of_a_remembered_refusal_differ() {
+fn nodes_agree_although_the_texts_of_a_refusal_differ() {
     let refused = |version, name| {
         let mut state = Replicated::<State>::at_version(version);
         let key = IdempotencyKey::new("key", 7).ok();
         let change = Change::DeleteTopic(DeleteTopic { topic: topic(name) });
-        state.apply(&Proposal::new::<State>(Timestamp::ZERO, key, &change)).unwrap();
-        (state.effect, state.digest(), state.encode())
+        let applied = state.apply(&Proposal::new::<State>(Timestamp::ZERO, key, &change)).unwrap();
+        ((state.effect, state.fingerprint().unwrap()), applied.outcome)
     };
     for (version, agree) in [(4, false), (5, true)] {
         let (one, other) = (refused(version, "a"), refused(version, "b"));
-        assert_ne!(one.2, other.2, "a retry gets the whole text");
-        assert_eq!((one.0 == other.0, one.1 == other.1), (agree, agree), "version {version}");
+        assert_ne!(one.1, other.1);
+        assert_eq!(one.0 == other.0, agree, "version {version}");
     }
 }
