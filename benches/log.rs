@@ -17,14 +17,15 @@ use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, 
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use openraft::vote::RaftLeaderId;
-use yakt::codec;
 use yakt::env::TokioEnv;
+use yakt::internal::codec;
+use yakt::internal::metadata::{Change, CreateTopic, State};
+use yakt::internal::raft::config::LOG_SEGMENT_BYTES;
+use yakt::internal::raft::storage::{LogStore, OpenFiles, Store};
+use yakt::internal::raft::wire::{self, Wired};
+use yakt::internal::raft::{EntryId, Leader, LogEntry, Payload, SharedProposal, TypeConfig};
 use yakt::machine::{Proposal, Timestamp};
-use yakt::metadata::{Change, CreateTopic, State, Uuid};
-use yakt::raft::config::LOG_SEGMENT_BYTES;
-use yakt::raft::storage::{LogStore, OpenFiles, Store};
-use yakt::raft::wire::{self, Wired};
-use yakt::raft::{EntryId, Leader, LogEntry, Payload, SharedProposal, TypeConfig};
+use yakt::metadata::Uuid;
 
 /// Size of a record with one entry, in bytes. This is the smallest write.
 const RECORD_BYTES: usize = 512;

@@ -56,12 +56,13 @@ impl AccessRole {
     }
 
     /// The organizational unit that gives a certificate this role, such as `yakt-broker-7`.
+    #[doc(hidden)]
     pub fn unit(self) -> String {
         format!("{UNIT_PREFIX}{self}").replace(':', "-")
     }
 
     /// The role that an organizational unit gives.
-    pub fn of_unit(unit: &str) -> Option<Self> {
+    pub(crate) fn of_unit(unit: &str) -> Option<Self> {
         unit.strip_prefix(UNIT_PREFIX)?.parse().ok()
     }
 }

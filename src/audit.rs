@@ -3,8 +3,6 @@
 //! A listener runs its handler under a [`Visit`]. So no handler passes its caller on, and none can
 //! forget to. The tasks that a handler starts have no author.
 
-#![cfg_attr(not(feature = "kafka"), allow(dead_code, reason = "the metadata uses the rest"))]
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 

@@ -19,27 +19,28 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `internal` | private items for the simulator, the tests and the fuzzer |
 //! | `cli` | the command line of every service, and of `yakt` |
 //! | [`config`] | the flags, environment variables and TOML file of a node, and its log |
-//! | [`kraft`] | the metadata service: its state machine, its operations, their HTTP API, a client |
+//! | `kraft` | the metadata service: its state machine, its operations, their HTTP API, a client |
 //! | [`remote`] | a client that finds a node, fails over and retries |
 //! | [`app`] | a service: a machine with queries and timers, and its routes |
 //! | [`server`] | a whole server: a node and its HTTP routes |
 //! | [`http`] | HTTP for any machine's service |
 //! | [`recovery`] | backups, and the directories of stopped nodes |
 //! | [`node`] | one member of a cluster: start, membership, writes, reads, leadership |
-//! | [`raft`] | openraft with storage (a journal and a redb file) and a network (framed postcard) |
+//! | `raft` | openraft with storage (a journal and a redb file) and a network (framed postcard) |
 //! | [`machine`] | state machines, with cluster time, idempotency and history |
 //! | [`transport`] | accepting and dialling, TLS, and the caller of a connection |
 //! | [`metrics`] | histograms, and the text for Prometheus |
 //! | `audit` | the author of the present request, and the lines for its changes |
 //! | [`access`] | roles and secrets |
-//! | [`codec`] | the encoding of stored and sent values: a format version and postcard |
+//! | `codec` | the encoding of stored and sent values: a format version and postcard |
 //! | [`env`](mod@env) | the only access to network, clock, disk, randomness and tasks |
-//! | [`probe`] | `sometimes!` and `buggify!`, for simulations of a service |
+//! | `probe` | `sometimes!` and `buggify!`, for simulations of a service |
 //! | `program_name` | the name of the running program, for messages |
-//! | [`quiet`] | a rate limit for repeated log lines |
-//! | [`quote`] | quotes of clients' texts, for messages |
+//! | `quiet` | a rate limit for repeated log lines |
+//! | `quote` | quotes of clients' texts, for messages |
 //! | [`sync`] | a mutex without poisoning |
 //!
 //! Each module imports only those below it. All modules use network, disk and clock through `env`.
@@ -47,8 +48,8 @@
 //!
 //! A write takes these steps:
 //!
-//! 1. [`kraft::http`] parses the request, and [`kraft::service`] makes a [`metadata::Change`] of it.
-//! 2. [`node::Node::propose`] passes the change to the leader, and [`raft`] stores it on the disks
+//! 1. `kraft::http` parses the request, and `kraft::service` makes a `Change` of it.
+//! 2. [`node::Node::propose`] passes the change to the leader, and `raft` stores it on the disks
 //!    of a majority.
 //! 3. Every node applies the change with [`Machine::apply`](machine::Machine::apply). The output is
 //!    the answer to the client.
@@ -67,11 +68,11 @@
 //! | feature | adds | needs |
 //! |---|---|---|
 //! | `http` | [`App`], [`Remote`], [`http`] and [`server`] | |
-//! | `metadata` | [`kraft`] | `http` |
+//! | `metadata` | [`api`], [`client`] and [`metadata`] | `http` |
 //! | `compression` | gzip and zstd for the answers of the metadata's API | `metadata` |
-//! | `kafka` | `kraft::kafka`: a controller listener for Kafka's brokers | `metadata` |
+//! | `kafka` | a controller listener for Kafka's brokers | `metadata` |
 //! | `tls` | TLS for all listeners and clients, with rustls and ring | |
-//! | `authority` | `transport::authority`: a small certificate authority | `tls` |
+//! | `authority` | a small certificate authority | `tls` |
 //! | `config` | [`config`] | `http`, `tls` |
 //! | `app` | [`main`] and [`Program`]: the command line of a service | `authority`, `config` |
 //! | `cli` | the `yakt` command | `app`, `kafka` |
@@ -84,9 +85,10 @@
 //! No module outside `env` may call tokio's runtime, `std::time`, `std::fs` or a random number
 //! generator. `clippy.toml` lists the forbidden functions, and `cargo clippy` enforces the list.
 
+// The build of the workspace has all features, so it reports the code that no feature uses.
 #![cfg_attr(
-    not(feature = "inspect"),
-    allow(rustdoc::private_intra_doc_links, reason = "the published docs have all features")
+    not(all(feature = "cli", feature = "compression", feature = "inspect")),
+    allow(dead_code, unreachable_pub, unused_imports, reason = "other features use these items")
 )]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
@@ -97,29 +99,33 @@ pub mod app;
 mod audit;
 #[cfg(feature = "app")]
 mod cli;
-pub mod codec;
+mod codec;
 #[cfg(feature = "config")]
 pub mod config;
 pub mod env;
 #[cfg(feature = "http")]
 pub mod http;
+#[cfg(feature = "inspect")]
+#[doc(hidden)]
+pub mod internal;
 #[cfg(feature = "metadata")]
-pub mod kraft;
+mod kraft;
 pub mod machine;
 pub mod metrics;
 pub mod node;
+#[doc(hidden)]
 pub mod probe;
 mod program_name;
-pub mod quiet;
+mod quiet;
 #[cfg(feature = "http")]
-pub mod quote;
-pub mod raft;
+mod quote;
+mod raft;
 pub mod recovery;
 #[cfg(feature = "http")]
 pub mod remote;
 #[cfg(feature = "http")]
 pub mod server;
-pub mod sync;
+mod sync;
 pub mod transport;
 
 #[cfg(feature = "cli")]
@@ -131,5 +137,4 @@ pub use self::cli::{Program, main};
 pub use self::{app::App, remote::Remote};
 
 #[cfg(feature = "metadata")]
-#[doc(no_inline)]
 pub use self::kraft::{api, client, metadata};

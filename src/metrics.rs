@@ -69,7 +69,7 @@ impl Scrape {
     }
 
     /// Whether the node is the leader.
-    pub const fn leads(&self) -> bool {
+    pub(crate) const fn leads(&self) -> bool {
         self.leads
     }
 

@@ -2,31 +2,20 @@
 //! written at most every 30 s, each with the number of omitted lines.
 //!
 //! Without a limit, a lasting condition, such as an unreachable peer, writes a line for each
-//! attempt. [`Quiet`] decides which of these lines is written:
-//!
-//! ```
-//! use std::time::Duration;
-//! use yakt::quiet::Quiet;
-//!
-//! let mut quiet = Quiet::default();
-//! assert_eq!(quiet.note(Duration::from_secs(0)), Some(0)); // The first line is written.
-//! assert_eq!(quiet.note(Duration::from_secs(1)), None); // The next two are only counted.
-//! assert_eq!(quiet.note(Duration::from_secs(2)), None);
-//! assert_eq!(quiet.note(Duration::from_secs(31)), Some(2)); // Written, with that count.
-//! ```
+//! attempt. [`Quiet`] decides which of these lines is written.
 
 use std::ops::Sub;
 use std::time::Duration;
 
 /// Shortest time between two written lines: 2,880 lines a day for a condition that never ends.
-pub const LINE_INTERVAL: Duration = Duration::from_secs(30);
+pub(crate) const LINE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Decides which lines about one condition are written, and counts the others.
 ///
 /// `I` is a point in time: an environment's [`Instant`](crate::env::rt::Instant), or a [`Duration`]
 /// since some origin.
 #[derive(Clone, Debug)]
-pub struct Quiet<I> {
+pub(crate) struct Quiet<I> {
     written: Option<I>,
     omitted: u64,
 }
@@ -40,7 +29,7 @@ impl<I> Default for Quiet<I> {
 impl<I: Copy + Sub<I, Output = Duration>> Quiet<I> {
     /// Records a line at `now`. Returns `None` if the line must not be written. Otherwise returns
     /// the number of lines left out since the last written line.
-    pub fn note(&mut self, now: I) -> Option<u64> {
+    pub(crate) fn note(&mut self, now: I) -> Option<u64> {
         if self.written.is_some_and(|written| now - written < LINE_INTERVAL) {
             self.omitted += 1;
             return None;
@@ -57,7 +46,7 @@ const REFUSALS_MAX: usize = 1_024;
 /// A [`Quiet`] for each distinct refusal, and one for all those beyond 1,024.
 #[cfg(feature = "http")]
 #[derive(Debug)]
-pub struct Refusals<I>(
+pub(crate) struct Refusals<I>(
     crate::sync::Mutex<(std::collections::BTreeMap<String, Quiet<I>>, Quiet<I>)>,
 );
 
@@ -71,11 +60,23 @@ impl<I> Default for Refusals<I> {
 #[cfg(feature = "http")]
 impl<I: Copy + Sub<I, Output = Duration>> Refusals<I> {
     /// See [`Quiet::note`].
-    pub fn note(&self, now: I, refusal: String) -> Option<u64> {
+    pub(crate) fn note(&self, now: I, refusal: String) -> Option<u64> {
         let (known, overflow) = &mut *self.0.lock();
         if known.len() < REFUSALS_MAX || known.contains_key(&refusal) {
             return known.entry(refusal).or_default().note(now);
         }
         overflow.note(now).inspect(|_| known.clear())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_written_line_has_the_count_of_the_omitted_ones() {
+        let mut quiet = Quiet::default();
+        let notes = [0, 1, 2, 31].map(|seconds| quiet.note(Duration::from_secs(seconds)));
+        assert_eq!(notes, [Some(0), None, None, Some(2)]);
     }
 }

@@ -18,11 +18,7 @@ pub(crate) fn shortened(text: &str) -> Cow<'_, str> {
 }
 
 /// `text` in quotes, shortened to 64 characters.
-///
-/// ```
-/// assert_eq!(yakt::quote::quoted("orders"), r#""orders""#);
-/// ```
-pub fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     let mut start: String = text.chars().take(CHARS_MAX).collect();
     if start.len() < text.len() {
         start.push('…');

@@ -61,22 +61,8 @@ pub async fn serve<E: Env, M: Machine>(
     run_router(node, listener, router).await
 }
 
-/// Like [`serve`], with a listener that is already bound.
-///
-/// ```no_run
-/// use yakt::env::Env;
-/// use yakt::machine::Machine;
-/// use yakt::node::{Node, RunError};
-///
-/// async fn embed<E: Env, M: Machine>(node: Node<E, M>, on: E::Listener) -> Result<(), RunError> {
-///     let router = yakt::http::cluster_router(node.clone());
-///     yakt::server::run_router(node, on, router).await
-/// }
-/// ```
-///
-/// # Errors
-///
-/// See [`RunError`].
+/// Like [`serve`], with a listener that is already bound. The simulator calls it too.
+#[doc(hidden)]
 pub async fn run_router<E: Env, M: Machine>(
     node: Node<E, M>,
     listener: E::Listener,
@@ -114,8 +100,7 @@ async fn run_both<E: Env>(
     let connections_max = node.connection_limits().http;
     let transport = node.transport().clone();
     transport.advertise(&node.options().http_addr);
-    let serving =
-        http::server::serve_over::<E>(listener, transport, site, connections_max, stopped);
+    let serving = http::server::serve::<E>(listener, transport, site, connections_max, stopped);
     let serving = rt::spawn::<E, _>(serving);
     let (mut running, mut serving) = (Box::pin(node.run()), Box::pin(serving));
     let result = match rt::race::<E, _, _>(running.as_mut(), serving.as_mut()).await {

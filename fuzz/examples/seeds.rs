@@ -6,19 +6,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 use serde::Serialize;
-use yakt::codec::encode_versioned;
 use yakt::env::TokioEnv;
-use yakt::kraft::kafka::protocol::APIS;
+use yakt::internal::codec::encode_versioned;
+use yakt::internal::kafka::protocol::APIS;
+use yakt::internal::metadata::{Change, CreatePartition, CreateTopic, RegisterBroker, State};
+use yakt::internal::raft::network::frame;
+use yakt::internal::raft::network::message::{Call, Hello, Request, Response, Return};
+use yakt::internal::raft::storage::Identity;
+use yakt::internal::raft::wire::Wired;
+use yakt::internal::raft::{Ballot, EntryId, LogEntry, Payload, Peer, SharedProposal};
 use yakt::machine::{IdempotencyKey, Proposal, Replicated, Timestamp};
-use yakt::metadata::{
-    Change, CreatePartition, CreateTopic, LeaderChoice, RegisterBroker, SecurityProtocol, State,
-    Uuid,
-};
-use yakt::raft::network::frame;
-use yakt::raft::network::message::{Call, Hello, Request, Response, Return};
-use yakt::raft::storage::Identity;
-use yakt::raft::wire::Wired;
-use yakt::raft::{Ballot, EntryId, LogEntry, Payload, Peer, SharedProposal};
+use yakt::metadata::{LeaderChoice, SecurityProtocol, Uuid};
 use yakt_fuzz::codec::{Kind, input};
 use yakt_fuzz::folder::{self, Files};
 use yakt_fuzz::frames::{self, Way};

@@ -5,14 +5,14 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use yakt::codec::{decode_versioned, encode_versioned};
 use yakt::env::TokioEnv;
+use yakt::internal::codec::{decode_versioned, encode_versioned};
+use yakt::internal::metadata::{Change, State};
+use yakt::internal::raft::network::message::{Call, Hello, Return};
+use yakt::internal::raft::storage::Identity;
+use yakt::internal::raft::wire::Wired;
+use yakt::internal::raft::{Ballot, LogEntry, SnapshotMeta};
 use yakt::machine::{Applied, Proposal, Replicated};
-use yakt::metadata::{Change, State};
-use yakt::raft::network::message::{Call, Hello, Return};
-use yakt::raft::storage::Identity;
-use yakt::raft::wire::Wired;
-use yakt::raft::{Ballot, LogEntry, SnapshotMeta};
 
 /// The type of the encoded value.
 #[derive(Clone, Copy, Debug)]

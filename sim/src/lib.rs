@@ -19,16 +19,17 @@
 //! # A map of the code
 //!
 //! Each module is a layer, and imports only modules below it in this table. `sim/tests/layers.rs`
-//! checks the imports. The modules without a link are public, but a service does not need them.
+//! checks the imports. The modules without a link are private.
 //!
 //! | module | subject |
 //! |---|---|
+//! | `internal` | private items for the macros, the program `sim` and the tests |
 //! | `metadata` | YAKt's metadata service, as a system under test |
 //! | `script` | scripted tests of an `App`: [`Sim`] |
 //! | `app` | an `App` as a system under test, for [`check!`] |
-//! | [`suite`] | the scenarios, as tests for `cargo test` |
+//! | `suite` | the scenarios, as tests for `cargo test` |
 //! | [`subject`] | your own service, as a system under test |
-//! | [`cli`] | the command line |
+//! | `cli` | the command line |
 //! | `runner` | starts each run in its own process, and summarizes the failures of many runs |
 //! | `report` | a run as an HTML page |
 //! | `play` | scenarios, and the checks at the end of a run |
@@ -58,36 +59,33 @@
 
 #![cfg_attr(
     not(feature = "metadata"),
-    allow(dead_code, reason = "the scenarios of the metadata service use the rest")
+    allow(
+        dead_code,
+        unreachable_pub,
+        reason = "the scenarios of the metadata service use the rest"
+    )
 )]
 
 #[doc(hidden)]
-pub mod app;
+mod app;
+mod check;
+mod cli;
+mod cluster;
 #[doc(hidden)]
-pub mod check;
-pub mod cli;
+mod faults;
 #[doc(hidden)]
-pub mod cluster;
-#[doc(hidden)]
-pub mod faults;
-#[doc(hidden)]
-pub mod load;
+pub mod internal;
+mod load;
 #[cfg(feature = "metadata")]
-#[doc(hidden)]
-pub mod metadata;
-#[doc(hidden)]
-pub mod play;
-#[doc(hidden)]
-pub mod record;
-#[doc(hidden)]
-pub mod report;
-#[doc(hidden)]
-pub mod runner;
+mod metadata;
+mod play;
+mod record;
+mod report;
+mod runner;
 mod script;
 pub mod subject;
-pub mod suite;
-#[doc(hidden)]
-pub mod world;
+mod suite;
+mod world;
 
 #[doc(no_inline)]
 pub use proptest;
@@ -108,7 +106,7 @@ pub use self::{
     world::{World, WorldConfig},
 };
 
-/// The complete `main` function of a program that simulates `subject`. See [`cli`] for its
+/// The complete `main` function of a program that simulates `subject`. Its `--help` lists the
 /// commands.
 ///
 /// ```no_run

@@ -6,9 +6,10 @@
 use std::process::ExitCode;
 
 use clap::{Args, FromArgMatches};
-use yakt_sim::cli::{self, Extra};
-use yakt_sim::metadata::SYSTEM;
-use yakt_sim::runner::child;
+use yakt_sim::internal::cli;
+use yakt_sim::internal::cli::Extra;
+use yakt_sim::internal::metadata::SYSTEM;
+use yakt_sim::internal::runner::child;
 
 mod bugs;
 

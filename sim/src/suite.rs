@@ -257,13 +257,13 @@ macro_rules! tests {
             #[allow(unused_imports, clippy::wildcard_imports, reason = "for `$subject`")]
             use super::*;
 
-            static SUITE: std::sync::LazyLock<$crate::suite::Suite> =
+            static SUITE: std::sync::LazyLock<$crate::internal::suite::Suite> =
                 std::sync::LazyLock::new(|| {
                     let program = env!(
                         "CARGO_BIN_NAME",
                         "call `yakt_sim::tests!` in the file whose `main` calls `yakt_sim::main`"
                     );
-                    $crate::suite::Suite::of($subject, module_path!(), program)
+                    $crate::internal::suite::Suite::of($subject, module_path!(), program)
                 });
 
             $(

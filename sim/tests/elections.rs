@@ -3,15 +3,12 @@
 use std::time::Duration;
 
 use yakt::env::rt;
-use yakt::raft::config::RaftOptions;
+use yakt::internal::raft::config::RaftOptions;
 
-use yakt_sim::cluster::Cluster;
-use yakt_sim::metadata::SYSTEM;
-use yakt_sim::record::hosts::host;
-use yakt_sim::record::recorder::Recorder;
-use yakt_sim::world::env::SimEnv;
-use yakt_sim::world::runtime::simulate;
-use yakt_sim::world::{World, WorldConfig};
+use yakt_sim::internal::cluster::Cluster;
+use yakt_sim::internal::metadata::SYSTEM;
+use yakt_sim::internal::record::{Recorder, host};
+use yakt_sim::{SimEnv, World, WorldConfig, simulate};
 
 const SYNC: Duration = Duration::from_millis(500);
 

@@ -11,9 +11,10 @@ use yakt::client::Client;
 use yakt::env::{Env, rt};
 use yakt::metadata::ConfigResource;
 use yakt::node::NodeOptions;
-use yakt_sim::metadata::SYSTEM;
-use yakt_sim::record::hosts::{host, http};
-use yakt_sim::{CrashMode, SimEnv, World, WorldConfig, play, simulate};
+use yakt_sim::internal::metadata::SYSTEM;
+use yakt_sim::internal::play;
+use yakt_sim::internal::record::{host, http};
+use yakt_sim::{CrashMode, SimEnv, World, WorldConfig, simulate};
 
 const NODES: [u64; 3] = [1, 2, 3];
 const QUOTA: u64 = 8_192;

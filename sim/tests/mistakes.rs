@@ -12,12 +12,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 use yakt::env::rt::{self, Select2};
+use yakt::internal::sync::Mutex;
 use yakt::machine::{IdempotencyKey, Machine, SelfDescribing, Timestamp};
-use yakt::node::{Consistency, Node, NodeOptions, ProposeError, REQUEST_DEADLINE, RunError};
-use yakt::raft::Incompatible;
-use yakt::sync::Mutex;
-use yakt_sim::record::hosts::host;
-use yakt_sim::runner::Seeds;
+use yakt::node::{
+    Consistency, Incompatible, Node, NodeOptions, ProposeError, REQUEST_DEADLINE, RunError,
+};
+use yakt_sim::internal::record::host;
+use yakt_sim::internal::runner::Seeds;
 use yakt_sim::{CrashMode, FaultKind, SimEnv, World, WorldConfig, simulate};
 
 /// With `BUGS`, each [`Trigger`] brings out a mistake.
@@ -147,7 +148,7 @@ impl Bank {
         let Select2::First(ended) = rt::race::<SimEnv, _, _>(node.run(), client).await;
         let is_refused = match ended {
             Err(RunError::Incompatible(Incompatible::OtherResult { .. })) => true,
-            Err(RunError::Fatal(_) | RunError::Open(yakt::raft::OpenError::Io(_))) => false,
+            Err(RunError::Fatal(_) | RunError::Open(yakt::node::OpenError::Io(_))) => false,
             _ if self.seen.lock().doomed == Some(id) => false,
             other => panic!("node {id} ends with {other:?}"),
         };

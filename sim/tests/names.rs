@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use tokio::io::AsyncWriteExt;
 use yakt::env::{Env, Listener, TaskWorker, rt};
-use yakt::raft::config::{LOOKUP_INTERVAL, LOOKUP_PATIENCE, RECONNECT_PAUSE};
-use yakt::raft::network::client::Target;
-use yakt::raft::network::health::Health;
-use yakt::raft::network::{Channel, Moves, Names};
+use yakt::internal::raft::config::{LOOKUP_INTERVAL, LOOKUP_PATIENCE, RECONNECT_PAUSE};
+use yakt::internal::raft::network::client::Target;
+use yakt::internal::raft::network::health::Health;
+use yakt::internal::raft::network::{Channel, Moves, Names};
 use yakt_sim::{SimEnv, SimFile, SimListener, SimRuntime, SimStream, World, WorldConfig, simulate};
 
 /// A long time, compared with every operation here.

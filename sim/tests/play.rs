@@ -11,32 +11,26 @@ use axum::middleware::{self, Next};
 use axum::response::Response;
 use hyper::StatusCode;
 use serde_json::json;
-use yakt::kraft::service::Node;
-use yakt::raft::NodeId;
+use yakt::internal::kraft::Node;
+use yakt::node::NodeId;
 
 use yakt::env::rt;
-use yakt_sim::cluster::Cluster;
-use yakt_sim::faults::{Fault, Planned, Target};
-use yakt_sim::faults::{Schedule, stage};
-use yakt_sim::load::workload::Workload;
-use yakt_sim::metadata::{MetadataService, SYSTEM};
-use yakt_sim::play::run::Run;
-use yakt_sim::play::scenario::{Scenario, Script, Scripted, Sut};
-use yakt_sim::play::{Wants, find, play};
-use yakt_sim::record::Broken;
-use yakt_sim::record::hosts::http;
-use yakt_sim::record::hosts::{NODES, host};
-use yakt_sim::record::recorder::Recorder;
-use yakt_sim::record::request::{Answer, Request};
-use yakt_sim::record::steps::StepKind;
-use yakt_sim::record::{Verdict, Violation};
-use yakt_sim::{SimEnv, World, WorldConfig, runner, simulate};
+use yakt_sim::internal::cluster::Cluster;
+use yakt_sim::internal::faults::{Fault, Planned, Schedule, Target};
+use yakt_sim::internal::load::Workload;
+use yakt_sim::internal::metadata::{MetadataService, SYSTEM};
+use yakt_sim::internal::play::{Run, Scenario, Script, Scripted, Sut, Wants, find, play};
+use yakt_sim::internal::record::{
+    Broken, NODES, Recorder, StepKind, Verdict, Violation, host, http,
+};
+use yakt_sim::internal::{faults, runner};
+use yakt_sim::{Answer, Request, SimEnv, World, WorldConfig, simulate};
 
 /// A run without clients, with `faults` at its start. It outlasts a few split votes.
 fn short(faults: Vec<Fault>) -> Schedule {
     let drawn = find(SYSTEM, "standard").unwrap().draw(1).unwrap();
     Schedule {
-        settings: yakt_sim::faults::Settings {
+        settings: faults::Settings {
             duration_millis: 3_000,
             clock_millis: vec![],
             drift_ppm: vec![],
@@ -96,7 +90,7 @@ fn a_fault_at_a_step_happens_only_if_a_node_takes_the_step() {
 fn a_healed_node_that_does_not_serve_is_caught() {
     let without_routes = |node: Node<SimEnv>| match node.id() {
         4 => axum::Router::new(),
-        _ => yakt::kraft::http::router(node),
+        _ => yakt::internal::kraft::router(node),
     };
     let system = MetadataService::with_routes(Arc::new(without_routes));
     let Violation { broken, what, .. } = violation(verdict_of(system, vec![]));
@@ -117,7 +111,7 @@ fn played_while(act: impl FnOnce(Cluster) + Send + 'static) -> Result<(), Violat
             formed.expect("five healthy nodes");
             act(acting);
         }));
-        stage::play(SYSTEM, &cluster, schedule).await.map(drop)
+        faults::play(SYSTEM, &cluster, schedule).await.map(drop)
     })
 }
 
@@ -214,7 +208,7 @@ fn a_snapshot_of_the_wrong_kind_is_caught_by_the_ten_minutes_scenario() {
             *answer.status_mut() = head.status;
             answer
         };
-        yakt::kraft::http::router(node).layer(middleware::from_fn(wrong))
+        yakt::internal::kraft::router(node).layer(middleware::from_fn(wrong))
     });
     assert!(what.ends_with("s ago gets a complete snapshot"), "{what}");
 }
@@ -235,7 +229,7 @@ fn an_election_in_a_healthy_cluster_is_caught() {
                 next.run(request).await
             }
         };
-        yakt::kraft::http::router(node).layer(middleware::from_fn(elect))
+        yakt::internal::kraft::router(node).layer(middleware::from_fn(elect))
     });
     assert_eq!(what, "stability: a healthy cluster elected a new leader");
 }

@@ -8,14 +8,12 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use hyper::{Method, StatusCode};
 use yakt::env::rt;
-use yakt::kraft::service::Node;
+use yakt::internal::kraft::Node;
 use yakt::node::REQUEST_DEADLINE;
 use yakt_sim::SimEnv;
-use yakt_sim::metadata::{MetadataService, Routes};
-use yakt_sim::play::run::Run;
-use yakt_sim::play::scenario::{Scenario, Script, Scripted};
-use yakt_sim::play::{Wants, play};
-use yakt_sim::record::Verdict;
+use yakt_sim::internal::metadata::{MetadataService, Routes};
+use yakt_sim::internal::play::{Run, Scenario, Script, Scripted, Wants, play};
+use yakt_sim::internal::record::Verdict;
 
 /// Runs `script` on nodes that serve `routes`. Returns the violation, or an empty string.
 fn played(routes: Routes, script: fn(Run) -> Scripted) -> String {
@@ -57,12 +55,12 @@ where
                 change(node, method, next.run(request).await).await
             }
         };
-        yakt::kraft::http::router(node).layer(middleware::from_fn(layer))
+        yakt::internal::kraft::router(node).layer(middleware::from_fn(layer))
     })
 }
 
 fn sound() -> Routes {
-    Arc::new(yakt::kraft::http::router::<SimEnv>)
+    Arc::new(yakt::internal::kraft::router::<SimEnv>)
 }
 
 #[test]

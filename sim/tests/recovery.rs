@@ -5,15 +5,13 @@ use std::time::Duration;
 
 use serde_json::json;
 use yakt::env::{Env, rt};
-use yakt::metadata::State;
-use yakt::node::{ClusterStatus, NodeOptions};
-use yakt::raft::OpenError;
+use yakt::internal::metadata::State;
+use yakt::node::{ClusterStatus, NodeOptions, OpenError};
 use yakt::recovery::{Backup, RecoveryError, Survivor};
-use yakt_sim::check::judge::machine;
-use yakt_sim::cluster::Cluster;
-use yakt_sim::metadata::SYSTEM;
-use yakt_sim::record::hosts::{host, http};
-use yakt_sim::record::recorder::Recorder;
+use yakt_sim::internal::check::machine;
+use yakt_sim::internal::cluster::Cluster;
+use yakt_sim::internal::metadata::SYSTEM;
+use yakt_sim::internal::record::{Recorder, host, http};
 use yakt_sim::{CrashMode, FaultKind, SimEnv, World, WorldConfig, simulate};
 
 const DATA: &str = "/data";

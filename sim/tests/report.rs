@@ -11,11 +11,10 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use yakt_sim::metadata::SYSTEM;
-use yakt_sim::play::scenario::Script;
-use yakt_sim::play::{Wants, find, play};
-use yakt_sim::record::recording::{RecordedEvent, RecordedVerdict, Recording};
-use yakt_sim::report::render;
+use yakt_sim::internal::metadata::SYSTEM;
+use yakt_sim::internal::play::{Script, Wants, find, play};
+use yakt_sim::internal::record::{RecordedEvent, RecordedVerdict, Recording};
+use yakt_sim::internal::report::render;
 
 /// The usual names of the browser.
 const USUAL: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];

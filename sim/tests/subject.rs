@@ -9,17 +9,13 @@ use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use yakt::machine::{Machine, Timestamp};
-use yakt::node::{LeaderService, Node, REQUEST_DEADLINE, ServiceFuture};
+use yakt::node::{LeaderService, Node, NodeId, REQUEST_DEADLINE, ServiceFuture};
 
 use yakt::http::Problem;
-use yakt::raft::NodeId;
-use yakt_sim::check::liveness::RECOVERY_LIMIT;
-use yakt_sim::play::scenario::Script;
-use yakt_sim::play::{Wants, find, play};
-use yakt_sim::record::coverage::Site;
-use yakt_sim::record::hosts::NODES;
-use yakt_sim::record::{Outcome, Verdict};
-use yakt_sim::subject::system;
+use yakt_sim::internal::check::RECOVERY_LIMIT;
+use yakt_sim::internal::play::{Script, Wants, find, play};
+use yakt_sim::internal::record::{NODES, Outcome, Site, Verdict};
+use yakt_sim::internal::subject::system;
 use yakt_sim::{Answer, Call, Effect, SeededRng, SimEnv, Subject};
 
 /// The sum of all increments, and their count. All subjects share this machine, because each

@@ -8,12 +8,10 @@ use serde_json::{Value, json};
 use yakt::client::{Client, Event, Watch};
 use yakt::env::rt;
 use yakt::metadata::RecordOffset;
-use yakt_sim::cluster::Cluster;
-use yakt_sim::metadata::SYSTEM;
-use yakt_sim::record::hosts::http;
-use yakt_sim::record::recorder::Recorder;
-use yakt_sim::world::disk::CrashMode;
-use yakt_sim::{SimEnv, World, WorldConfig, simulate};
+use yakt_sim::internal::cluster::Cluster;
+use yakt_sim::internal::metadata::SYSTEM;
+use yakt_sim::internal::record::{Recorder, http};
+use yakt_sim::{CrashMode, SimEnv, World, WorldConfig, simulate};
 
 /// The time between two calls. A node restarts within half of it.
 const PAUSE: Duration = Duration::from_secs(8);

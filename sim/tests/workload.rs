@@ -3,15 +3,10 @@
 use std::time::Duration;
 
 use yakt_sim::SeededRng;
-use yakt_sim::faults::{Fault, Planned, Schedule, Target};
-use yakt_sim::metadata::SYSTEM;
-use yakt_sim::metadata::contract::SEEDS;
-use yakt_sim::metadata::workload::plan::Shape;
-use yakt_sim::play::scenario::Script;
-use yakt_sim::play::{Wants, find, play};
-use yakt_sim::record::Verdict;
-use yakt_sim::record::coverage::Coverage;
-use yakt_sim::record::hosts::NODES;
+use yakt_sim::internal::faults::{Fault, Planned, Schedule, Target};
+use yakt_sim::internal::metadata::{SEEDS, SYSTEM, Shape};
+use yakt_sim::internal::play::{Script, Wants, find, play};
+use yakt_sim::internal::record::{Coverage, NODES, Verdict};
 
 /// A schedule with a steady mix of operations. There are no faults, only actions of an
 /// operator.

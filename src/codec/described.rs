@@ -21,7 +21,7 @@ use super::round_trip;
 ///
 /// ```
 /// use serde::{Deserialize, Serialize};
-/// use yakt::codec::{decode_versioned, encode_versioned};
+/// # use yakt::internal::codec::{decode_versioned, encode_versioned};
 ///
 /// #[derive(Debug, PartialEq, Serialize, Deserialize)]
 /// struct Account {
@@ -30,7 +30,7 @@ use super::round_trip;
 /// }
 ///
 /// let account = Account { profile: serde_json::json!({ "plan": "free" }) };
-/// assert_eq!(decode_versioned(&encode_versioned(&account)), Ok(account));
+/// # assert_eq!(decode_versioned(&encode_versioned(&account)), Ok(account));
 /// ```
 ///
 /// A value that postcard cannot read back is stored as JSON, so the names within it become stored
@@ -99,7 +99,7 @@ impl<'de, T: DeserializeOwned> Visitor<'de> for EitherForm<T> {
         // postcard takes the four bytes of a float in one call.
         let start = parts.next_element::<f32>();
         if SEEKS_MARK.replace(false) {
-            return Err(de::Error::custom("only `yakt::codec` can read this value"));
+            return Err(de::Error::custom("only a node can read this value"));
         }
         let missing = || de::Error::invalid_length(1, &self);
         if start?.map(f32::to_le_bytes) != Some(MARK) {

@@ -10,7 +10,7 @@
 //!   and TCP detect flipped bits with checksums.
 //!
 //! ```
-//! use yakt::codec::{FORMAT_VERSION, decode_versioned, encode_versioned};
+//! use yakt::internal::codec::{FORMAT_VERSION, decode_versioned, encode_versioned};
 //!
 //! let bytes = encode_versioned("hi");
 //! assert_eq!(bytes, [FORMAT_VERSION, 2, b'h', b'i']);
@@ -98,7 +98,7 @@ pub fn encoded_len<T: Serialize + ?Sized>(value: &T) -> usize {
 /// # Panics
 ///
 /// As [`encode_versioned`].
-pub fn encode_versioned_to<T: Serialize + ?Sized>(bytes: Vec<u8>, value: &T) -> Vec<u8> {
+pub(crate) fn encode_versioned_to<T: Serialize + ?Sized>(bytes: Vec<u8>, value: &T) -> Vec<u8> {
     append(bytes, FORMAT_VERSION, value)
 }
 
@@ -109,8 +109,8 @@ pub(crate) fn append<T: Serialize + ?Sized>(bytes: Vec<u8>, format: u8, value: &
     }
 }
 
-/// Like [`encode_versioned`], but passes the bytes to `take` in pieces of `piece_bytes` bytes. The
-/// last piece may be shorter.
+/// Like [`encode_versioned`], but begins with `format`, and passes the bytes to `take` in pieces of
+/// `piece_bytes` bytes. The last piece may be shorter.
 ///
 /// # Errors
 ///
@@ -119,15 +119,6 @@ pub(crate) fn append<T: Serialize + ?Sized>(bytes: Vec<u8>, format: u8, value: &
 /// # Panics
 ///
 /// As [`encode_versioned`].
-pub fn encode_versioned_in_pieces<T: Serialize + ?Sized, E>(
-    value: &T,
-    piece_bytes: usize,
-    take: impl FnMut(&[u8]) -> Result<(), E>,
-) -> Result<(), E> {
-    encode_in_pieces_as(FORMAT_VERSION, value, piece_bytes, take)
-}
-
-/// Like [`encode_versioned_in_pieces`], with the first byte `format`.
 pub(crate) fn encode_in_pieces_as<T: Serialize + ?Sized, E>(
     format: u8,
     value: &T,
@@ -202,35 +193,6 @@ impl postcard::ser_flavors::Flavor for Pieces<'_> {
 
     fn finalize(mut self) -> postcard::Result<()> {
         self.hand_over()
-    }
-}
-
-/// Whether [`encode_versioned`] returns `expected` for `value`. Compares byte by byte, without
-/// allocating a buffer.
-///
-/// # Panics
-///
-/// As [`encode_versioned`].
-pub fn encodes_to<T: Serialize + ?Sized>(value: &T, expected: &[u8]) -> bool {
-    match postcard::to_extend(&(FORMAT_VERSION, value), Comparison { left: expected, same: true }) {
-        Ok(Comparison { left, same }) => same && left.is_empty(),
-        Err(error) => panic!("cannot encode a {}: {error}", type_name::<T>()),
-    }
-}
-
-/// A postcard output that compares the written bytes with expected ones.
-struct Comparison<'a> {
-    /// The expected bytes that were not written yet.
-    left: &'a [u8],
-    same: bool,
-}
-
-impl Extend<u8> for Comparison<'_> {
-    fn extend<I: IntoIterator<Item = u8>>(&mut self, bytes: I) {
-        for byte in bytes {
-            let next = self.left.split_off_first();
-            self.same &= next == Some(&byte);
-        }
     }
 }
 
@@ -355,7 +317,7 @@ impl<'a> Parts<'a> {
 /// # Errors
 ///
 /// See [`DecodeError`].
-pub fn decode_start<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+pub(crate) fn decode_start<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     match bytes.split_first() {
         Some((&FORMAT_VERSION, rest)) => Parts::new(rest).take(),
         Some((&found, _)) if found > FORMAT_VERSION => Err(DecodeError::NewerVersion { found }),
@@ -379,7 +341,7 @@ mod tests {
         let whole = encode_versioned(&value);
         for piece_bytes in [0, 1, 7, 51, 103, 1_000] {
             let mut pieces = Vec::new();
-            let taken = encode_versioned_in_pieces(&value, piece_bytes, |piece| {
+            let taken = encode_in_pieces_as(FORMAT_VERSION, &value, piece_bytes, |piece| {
                 pieces.push(piece.to_vec());
                 Ok::<_, ()>(())
             });
@@ -390,7 +352,7 @@ mod tests {
             assert!((1..=piece_bytes.max(1)).contains(&last.len()));
         }
         let mut left = 2;
-        let taken = encode_versioned_in_pieces(&value, 10, |_| {
+        let taken = encode_in_pieces_as(FORMAT_VERSION, &value, 10, |_| {
             left -= 1;
             if left == 0 { Err("full") } else { Ok(()) }
         });

@@ -50,7 +50,7 @@ impl Version {
 
     /// The oldest version that includes both versions.
     #[must_use]
-    pub fn raised_to(self, other: Self) -> Self {
+    pub(crate) fn raised_to(self, other: Self) -> Self {
         Self::new(self.format.max(other.format), self.machine.max(other.machine))
     }
 }
@@ -87,7 +87,7 @@ impl Versions {
 
     /// These versions, up to `newest`. Format 4 knows only the first version of a machine.
     #[must_use]
-    pub fn up_to(self, newest: Version) -> Self {
+    pub(crate) fn up_to(self, newest: Version) -> Self {
         let format = self.newest.format.min(newest.format);
         let machine = self.newest.machine.min(newest.machine);
         let is_first = format <= Version::FIRST.format;

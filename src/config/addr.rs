@@ -51,7 +51,7 @@ impl Addr {
 }
 
 /// Parses a host name without a port, as a browser sends it.
-pub fn host_name(text: &str) -> Result<String, String> {
+pub(crate) fn host_name(text: &str) -> Result<String, String> {
     let is_legal = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
     if text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.chars().all(is_legal) {
         return Ok(text.to_owned());
@@ -61,7 +61,7 @@ pub fn host_name(text: &str) -> Result<String, String> {
 
 /// A `HOST:PORT` to listen on: an [`Addr`], or the unspecified address with a port.
 #[derive(Clone, Debug)]
-pub struct Bind(pub(super) Addr);
+pub(crate) struct Bind(pub(super) Addr);
 
 impl FromStr for Bind {
     type Err = String;
@@ -80,7 +80,7 @@ impl std::fmt::Display for Bind {
 impl Bind {
     /// The address to advertise to other nodes and clients. An unspecified address such as
     /// `0.0.0.0` is replaced by `host`.
-    pub fn advertised(&self, host: &str) -> Addr {
+    pub(crate) fn advertised(&self, host: &str) -> Addr {
         match self.0.ip() {
             Some(ip) if ip.is_unspecified() => Addr { host: host.to_owned(), port: self.0.port },
             _ => self.0.clone(),

@@ -140,7 +140,7 @@ fn heartbeat_interval(text: &str) -> Result<Duration, String> {
 /// # Errors
 ///
 /// When the file cannot be read, is empty, or has several lines.
-pub fn read_secret(path: &Path) -> Result<Secret, ConfigError> {
+pub(crate) fn read_secret(path: &Path) -> Result<Secret, ConfigError> {
     read_secret_line(path).map(Secret::new).map_err(ConfigError::Unusable)
 }
 
@@ -172,7 +172,7 @@ impl NodeFlags {
     }
 
     /// The form of log lines.
-    pub const fn log_format(&self) -> LogFormat {
+    pub(crate) const fn log_format(&self) -> LogFormat {
         self.log_format
     }
 

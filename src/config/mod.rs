@@ -38,11 +38,13 @@ mod layers;
 mod log;
 mod units;
 
-pub use self::addr::{Addr, Bind, host_name};
-pub use self::flags::{NodeFlags, read_secret};
+pub use self::addr::Addr;
+pub(crate) use self::addr::{Bind, host_name};
+pub use self::flags::NodeFlags;
+pub(crate) use self::flags::read_secret;
 pub use self::layers::{Layered, Layers, Setting, Source};
 pub use self::log::{Log, LogFormat};
-pub use self::units::{parse_duration, parse_size};
+pub(crate) use self::units::{parse_duration, parse_size};
 
 /// The reason why the settings cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -7,7 +7,7 @@ use jiff::SpanRelativeTo;
 use jiff::fmt::friendly::SpanParser;
 
 /// Parses a size such as `512M`, `2GiB`, `1.5 GB` or `1048576`.
-pub fn parse_size(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
     // A bare `M` is binary, as in Java's and systemd's settings. bytesize would read it as `MB`.
     let text = text.trim().to_ascii_lowercase();
     let binary = if text.ends_with(['k', 'm', 'g', 't', 'p', 'e']) { "i" } else { "" };
@@ -22,7 +22,7 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
 }
 
 /// Parses a duration such as `7d`, `1.5h`, `1h30m` or `500ms`. A number needs its unit.
-pub fn parse_duration(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     // jiff would read `1,500ms` as 1.5 ms, and the time of day `8:05:00` as eight hours.
     let span =
         SpanParser::new().parse_span(text.trim()).ok().filter(|_| !text.contains([',', ':']));

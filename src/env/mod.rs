@@ -61,14 +61,15 @@ pub(crate) mod text_file;
 mod tokio_env;
 mod usage;
 
+pub use caught::catch_panic;
 #[cfg(feature = "config")]
 pub(crate) use caught::note_place;
 pub(crate) use caught::{catch_bug, catch_bugs};
-pub use caught::{catch_panic, panic_message, panics_are_caught};
+pub(crate) use caught::{panic_message, panics_are_caught};
 pub use disk_space::DiskSpace;
 pub use named_file::NamedFile;
 pub(crate) use pauses::Pauses;
-pub use text_file::read_text;
+pub(crate) use text_file::read_text;
 pub use tokio_env::TokioEnv;
 pub use usage::Usage;
 
@@ -246,6 +247,7 @@ pub trait Worker: Send + Sync + 'static {
 /// A worker for environments without threads. Each piece of work is a task, and does not wait for
 /// others.
 #[derive(Clone, Debug)]
+#[doc(hidden)]
 pub struct TaskWorker<E>(pub E);
 
 impl<E: Env> Worker for TaskWorker<E> {

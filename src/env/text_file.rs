@@ -19,7 +19,7 @@ const BYTES_MAX: u64 = 4 << 20;
 ///
 /// When the file cannot be read, has more than 4 MiB, or is no text. The error names the file,
 /// unless that name looks like a secret.
-pub fn read_text(path: &Path) -> io::Result<String> {
+pub(crate) fn read_text(path: &Path) -> io::Result<String> {
     let reason = "the file is not text in UTF-8 or UTF-16";
     decode(&read_bytes(path)?)
         .ok_or_else(|| name(path, io::Error::new(io::ErrorKind::InvalidData, reason)))

@@ -1,7 +1,6 @@
 //! Request bodies: JSON objects.
 
 use axum::body::Bytes;
-use axum::extract::{FromRequest, Request};
 use axum::http::{Extensions, header};
 use axum::response::{IntoResponse, Response};
 use encoding_rs::{Encoding, UTF_8};
@@ -17,49 +16,15 @@ use super::problem::Problem;
 use super::sharing::step_aside;
 use super::warning::warn_of_ignored;
 use crate::env::{Env, rt};
-use crate::machine::Machine;
-use crate::node::{self, REQUEST_DEADLINE};
+use crate::node::REQUEST_DEADLINE;
 use crate::quote::quoted;
 
 /// Largest body that the node's thread parses. Its unknown names take some milliseconds at most.
 const BRIEF_BODY_BYTES: usize = 2 << 10;
 
-/// A request that is a JSON object with the fields of a `T`.
-///
-/// Unlike axum's `Json`, it refuses a request with a [`Problem`] that names the field and the
-/// value. The router's state must be the node.
-///
-/// ```
-/// #[derive(serde::Deserialize)]
-/// struct Acquire {
-///     owner: u32,
-/// }
-///
-/// use yakt::http::body::Plain;
-/// async fn acquire(Plain(request): Plain<Acquire>) -> String {
-///     format!("client {} asks for the lock", request.owner)
-/// }
-/// ```
-#[derive(Debug)]
-pub struct Plain<T>(pub T);
-
-impl<E: Env, M: Machine, T: DeserializeOwned> FromRequest<node::Node<E, M>> for Plain<T> {
-    type Rejection = Problem;
-
-    async fn from_request(request: Request, _: &node::Node<E, M>) -> Result<Self, Problem> {
-        let (parts, body) = request.into_parts();
-        let value = read_json::<E>(&parts.headers, body).await?;
-        parse_and_warn(&value, &parts.extensions).map(Self)
-    }
-}
-
 /// Parses `body` as a `T`. [`fields`] has the rules for unknown names. A body that asks for
 /// `validateOnly` is refused unless `T` has this field, because the change would be made.
-pub fn parse<T: DeserializeOwned>(body: &Value) -> Result<T, Problem> {
-    parse_and_warn(body, &Extensions::new())
-}
-
-/// Like [`parse`]. The answer to the request with these `extensions` names the ignored fields.
+/// The answer to the request with these `extensions` names the ignored fields.
 pub(super) fn parse_and_warn<T: DeserializeOwned>(
     body: &Value,
     extensions: &Extensions,
@@ -80,7 +45,10 @@ pub(super) fn parse_and_warn<T: DeserializeOwned>(
 }
 
 /// Parses `body` as a `T`, as a part of `reading`.
-pub fn parse_with<T: DeserializeOwned>(body: &Value, reading: &mut Reading) -> Result<T, Problem> {
+pub(crate) fn parse_with<T: DeserializeOwned>(
+    body: &Value,
+    reading: &mut Reading,
+) -> Result<T, Problem> {
     if !body.is_object() {
         return Err(Problem::new(Code::INVALID_BODY, "the body is not a JSON object"));
     }
@@ -96,7 +64,7 @@ impl From<FieldError> for Problem {
 
 /// Reads a JSON body of at most [`BODY_BYTES_MAX`] bytes within [`REQUEST_DEADLINE`]. Refuses other
 /// content types, compressed bodies, and objects with a repeated key. Skips a byte order mark.
-pub async fn read_json<E: Env>(
+pub(crate) async fn read_json<E: Env>(
     headers: &header::HeaderMap,
     body: axum::body::Body,
 ) -> Result<Value, Problem> {

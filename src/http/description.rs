@@ -18,7 +18,7 @@ use super::code::Code;
 use crate::access::Need;
 
 /// Errors of every endpoint that reads a JSON body.
-pub const BODY: [Code; 8] = [
+pub(crate) const BODY: [Code; 8] = [
     Code::MALFORMED_JSON,
     Code::DUPLICATE_KEY,
     Code::INCOMPLETE_BODY,
@@ -30,18 +30,6 @@ pub const BODY: [Code; 8] = [
 ];
 
 /// Declares types that describe the errors of endpoints. `#[utoipa::path]` takes them as responses.
-///
-/// ```
-/// use utoipa::IntoResponses;
-/// use yakt::http::Code;
-/// use yakt::http::description::{BODY, refusals};
-///
-/// refusals! {
-///     AcquireRefusals: BODY, [Code::NO_LEADER, Code::OUTCOME_UNKNOWN];
-/// }
-/// assert!(AcquireRefusals::responses().contains_key("504"));
-/// ```
-#[macro_export]
 macro_rules! refusals {
     ($($name:ident: $($codes:expr),+;)+) => {$(
         struct $name;
@@ -55,13 +43,13 @@ macro_rules! refusals {
         }
     )+};
 }
-pub use refusals;
+pub(crate) use refusals;
 
 /// Responses by status.
-pub type Responses = BTreeMap<String, RefOr<Response>>;
+pub(crate) type Responses = BTreeMap<String, RefOr<Response>>;
 
 /// One response for each status of `codes`, and one for a method that the path does not take.
-pub fn responses(mut codes: Vec<Code>) -> Responses {
+pub(crate) fn responses(mut codes: Vec<Code>) -> Responses {
     if codes.iter().all(|code| code.status != StatusCode::METHOD_NOT_ALLOWED) {
         codes.push(Code::METHOD_NOT_ALLOWED);
     }
@@ -118,7 +106,7 @@ fn code_schema(codes: &[Code]) -> Object {
 
 /// Adds the roles to each operation of `document`, as its field `x-role` and in its description.
 /// `declared` lists the service's own [declarations](super::access::declare).
-pub fn add_roles<'a>(
+pub(crate) fn add_roles<'a>(
     document: &mut OpenApi,
     declared: impl Iterator<Item = (Method, &'a str, Need)>,
 ) {
@@ -140,7 +128,7 @@ pub fn add_roles<'a>(
 
 /// `document` as the text that a node serves. `codes` lists every error code of the API. For each
 /// type of map, `keys` names the schema of the values and the schema of the keys.
-pub fn text(document: &OpenApi, codes: &[Code], keys: &[(&str, &str)]) -> String {
+pub(crate) fn text(document: &OpenApi, codes: &[Code], keys: &[(&str, &str)]) -> String {
     // A `Value` has sorted keys. So the text is the same in every process.
     let mut document = json!(document);
     if let Some(code) = document.pointer_mut("/components/schemas/Problem/properties/code") {

@@ -11,7 +11,7 @@ pub(super) const MEDIA_TYPE: &str = "text/event-stream";
 
 /// The answer with the events in `body`. Its headers keep caches and proxies from holding events
 /// back. By default, nginx waits until a buffer is full.
-pub fn stream(body: Body) -> Response {
+pub(crate) fn stream(body: Body) -> Response {
     let head = [
         (header::CONTENT_TYPE, MEDIA_TYPE),
         (header::CACHE_CONTROL, "no-store"),
@@ -24,7 +24,7 @@ pub fn stream(body: Body) -> Response {
 ///
 /// A browser's `EventSource` gives up for good at any status but 200. So if the request accepts only
 /// events, a 503 becomes a stream with one event, `end`. The browser then connects again.
-pub fn refusal(request: &HeaderMap, problem: Problem) -> Response {
+pub(crate) fn refusal(request: &HeaderMap, problem: Problem) -> Response {
     let is_event_source = request.get(header::ACCEPT).is_some_and(|accept| accept == MEDIA_TYPE);
     let fields = json!(problem);
     if !is_event_source || fields["status"] != StatusCode::SERVICE_UNAVAILABLE.as_u16() {

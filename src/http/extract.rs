@@ -28,7 +28,7 @@ impl<S: Send + Sync> FromRequestParts<S> for MemberPath {
 }
 
 /// `text` without the fraction `.0`. For JSON Schema, `7.0` is an integer.
-pub fn integer(text: &str) -> &str {
+pub(crate) fn integer(text: &str) -> &str {
     text.strip_suffix(".0").unwrap_or(text)
 }
 
@@ -57,7 +57,10 @@ impl<'de> Deserialize<'de> for Member {
 }
 
 /// The one parameter of a path.
-pub async fn path_text<S: Send + Sync>(parts: &mut Parts, state: &S) -> Result<String, Problem> {
+pub(crate) async fn path_text<S: Send + Sync>(
+    parts: &mut Parts,
+    state: &S,
+) -> Result<String, Problem> {
     let path = Path::<String>::from_request_parts(parts, state).await;
     path.map(|path| path.0).map_err(|error| Problem::new(Code::INVALID_PATH, error.body_text()))
 }

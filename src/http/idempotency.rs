@@ -110,20 +110,9 @@ impl<S: Send + Sync> FromRequestParts<S> for Key {
     }
 }
 
-/// The JSON body of `request`, and its idempotency key. Use this in an extractor that parses the
-/// body itself.
-pub async fn read_keyed<E: Env>(
-    request: Request,
-) -> Result<(Value, Option<IdempotencyKey>), Problem> {
-    let (parts, body) = request.into_parts();
-    let body = read_json::<E>(&parts.headers, body).await?;
-    let idempotency = key_of(&parts, &body)?;
-    Ok((body, idempotency))
-}
-
 /// The request's idempotency key. Its fingerprint covers the path and the parsed body. So a client
 /// library may order the fields of a retry differently.
-pub fn key_of(head: &Parts, body: &Value) -> Result<Option<IdempotencyKey>, Problem> {
+pub(crate) fn key_of(head: &Parts, body: &Value) -> Result<Option<IdempotencyKey>, Problem> {
     let (headers, path) = (&head.headers, head.uri.path());
     let invalid = |detail: String| {
         Problem::new(Code::INVALID_IDEMPOTENCY_KEY, format!("Idempotency-Key: {detail}"))

@@ -9,7 +9,7 @@ use crate::program_name::{SERVICE, SERVICE_HEADER};
 
 /// Names the process that answers: see
 /// [`NodeOptions::instance`](crate::node::NodeOptions::instance).
-pub const INSTANCE_HEADER: &str = "yakt-instance";
+pub(crate) const INSTANCE_HEADER: &str = "yakt-instance";
 
 pub(super) type Instance = AppendHeaders<Vec<(&'static str, String)>>;
 

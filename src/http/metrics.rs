@@ -12,7 +12,7 @@ use crate::node::Node;
 
 /// The handler of `/metrics`. [`server::serve`](crate::server::serve) also serves that path if a
 /// router lacks it.
-pub async fn metrics<E: Env, M: Machine>(State(node): State<Node<E, M>>) -> Response {
+pub(crate) async fn metrics<E: Env, M: Machine>(State(node): State<Node<E, M>>) -> Response {
     page(&node).await
 }
 

@@ -58,20 +58,20 @@ use crate::node;
 
 pub mod access;
 mod bad_head;
-pub mod body;
+pub(crate) mod body;
 mod cluster;
 mod cluster_watch;
 mod code;
 pub(crate) mod console;
-pub mod description;
+pub(crate) mod description;
 pub(crate) mod docs;
 mod door;
 mod dry_run;
-pub mod events;
-pub mod extract;
+pub(crate) mod events;
+pub(crate) mod extract;
 mod fallback;
 mod farewell;
-pub mod fields;
+pub(crate) mod fields;
 mod host;
 pub mod idempotency;
 mod instance;
@@ -82,14 +82,14 @@ mod origin;
 mod overload;
 mod prefix;
 mod problem;
-pub mod query;
+pub(crate) mod query;
 mod ready_limit;
 mod rebinding;
-pub mod server;
+pub(crate) mod server;
 pub(crate) mod sharing;
 mod slots;
 mod tokens;
-pub mod validation;
+pub(crate) mod validation;
 mod warning;
 
 pub(crate) use fallback::{with_fallbacks, with_method_fallback};
@@ -99,22 +99,21 @@ pub(crate) use prefix::Prefixes;
 pub(crate) use cluster::cluster_description;
 use cluster::cluster_routes;
 pub use code::Code;
-pub use instance::INSTANCE_HEADER;
-pub use metrics::metrics;
+pub(crate) use instance::INSTANCE_HEADER;
+pub(crate) use metrics::metrics;
 pub use problem::Problem;
-pub use ready_limit::READY_LIMIT;
 pub use tokens::{CallerStatus, NewToken, TokenRequest};
-pub use warning::warn_of_ignored;
+pub(crate) use warning::warn_of_ignored;
 
 /// Largest length of a request's body in bytes. The largest legal request has about 13,000: a
 /// partition whose lists name 64 replicas by UUID.
-pub const BODY_BYTES_MAX: usize = 64 << 10;
+pub(crate) const BODY_BYTES_MAX: usize = 64 << 10;
 
 const _: () =
     assert!(BODY_BYTES_MAX < crate::machine::COMMAND_BYTES_MAX, "a body must fit into a command");
 
 /// Largest length of a request's head in bytes.
-pub const HEAD_BYTES_MAX: usize = 16 << 10;
+pub(crate) const HEAD_BYTES_MAX: usize = 16 << 10;
 
 /// Number of extra slots for connections that get no ordinary slot. Each such connection may send
 /// one request. This is enough for a node's health probes, operators and monitoring tools.

@@ -22,12 +22,16 @@ const BRIEF_QUERY_BYTES: usize = 1 << 10;
 
 /// The parameters of a request, with the names that its endpoint has for them.
 #[derive(Debug)]
-pub struct Parameters(Map<String, Value>);
+pub(crate) struct Parameters(Map<String, Value>);
 
 impl Parameters {
     /// Reads the query in `head`. `known` must list all parameters of the endpoint, because the
     /// answer names the others in a `Warning` header.
-    pub fn of(head: &Parts, known: &[&'static str], reading: &Reading) -> Result<Self, Problem> {
+    pub(crate) fn of(
+        head: &Parts,
+        known: &[&'static str],
+        reading: &Reading,
+    ) -> Result<Self, Problem> {
         let mut parameters = Map::new();
         for (name, value) in form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes())
         {
@@ -51,12 +55,12 @@ impl Parameters {
     }
 
     /// The names of the parameters that are not taken yet.
-    pub fn names(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         self.0.keys().map(String::as_str)
     }
 
     /// Removes the parameters that are fields of `T`, and reads them.
-    pub fn take<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
+    pub(crate) fn take<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
         let own = names_of::<T>().iter().filter_map(|name| self.0.remove_entry(*name));
         read(&Value::Object(own.collect())).map_err(|error| invalid(&error))
     }

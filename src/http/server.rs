@@ -53,23 +53,10 @@ pub(crate) struct Site {
     pub(crate) prefixes: Arc<Prefixes>,
 }
 
-/// Serves `router` on `listener`, with up to `connections_max` ordinary connections, until `stop`
+/// Serves `site` on `listener`, with up to `connections_max` ordinary connections, until `stop`
 /// turns true. Then closes the listener, and finishes the answers in progress, for at most
 /// `DRAIN_LIMIT`.
-///
-/// This function has no TLS. [`server::run_router`](crate::server::run_router) has.
-pub async fn serve<E: Env>(
-    listener: E::Listener,
-    router: Router,
-    connections_max: usize,
-    stop: watch::Receiver<bool>,
-) {
-    let site = Site { prefixes: Arc::new(Prefixes::of(&router)), router };
-    serve_over::<E>(listener, Transport::default(), site, connections_max, stop).await;
-}
-
-/// Like [`serve`], with the TLS settings of a node.
-pub(crate) async fn serve_over<E: Env>(
+pub(crate) async fn serve<E: Env>(
     listener: E::Listener,
     transport: Transport,
     site: Site,
@@ -253,7 +240,9 @@ mod tests {
             }),
         );
         let (stop, stopped) = watch::channel(false);
-        let serving = rt::spawn::<TokioEnv, _>(serve::<TokioEnv>(listener, router, 1, stopped));
+        let site = Site { prefixes: Arc::new(Prefixes::of(&router)), router };
+        let serving = serve::<TokioEnv>(listener, Transport::default(), site, 1, stopped);
+        let serving = rt::spawn::<TokioEnv, _>(serving);
         let mut client = rt::dial(&TokioEnv, &addr).await.unwrap();
         client.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
         asked.notified().await;

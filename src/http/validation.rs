@@ -18,7 +18,7 @@ use crate::env::Env;
 use crate::quote::quoted;
 
 /// Errors of [`without_body`].
-pub const WITHOUT_BODY: [Code; 7] = [
+pub(crate) const WITHOUT_BODY: [Code; 7] = [
     Code::INVALID_QUERY,
     Code::INVALID_FIELD,
     Code::MALFORMED_JSON,
@@ -33,7 +33,7 @@ pub const WITHOUT_BODY: [Code; 7] = [
 #[into_params(parameter_in = Query)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
-pub struct Validation {
+pub(crate) struct Validation {
     /// Whether to check the request, and change nothing. The answer is a success, or the
     /// refusal that the change would get. An `Idempotency-Key` is ignored. It may also be a field of the body.
     #[param(nullable = false)]
@@ -41,13 +41,17 @@ pub struct Validation {
 }
 
 /// Whether `name` stands for `validateOnly`, or resembles it.
-pub fn is_its_name(name: &str) -> bool {
+pub(crate) fn is_its_name(name: &str) -> bool {
     resembles_validate_only(name)
 }
 
 /// Whether the query in `head` asks for a check. It is the only parameter of a write. A parameter
 /// that stands for one of the body's `fields` is refused, because it would have no effect.
-pub fn in_query(head: &Parts, fields: &[&'static str], reading: &Reading) -> Result<bool, Problem> {
+pub(crate) fn in_query(
+    head: &Parts,
+    fields: &[&'static str],
+    reading: &Reading,
+) -> Result<bool, Problem> {
     if head.uri.query().is_none() {
         return Ok(false);
     }
@@ -62,7 +66,7 @@ pub fn in_query(head: &Parts, fields: &[&'static str], reading: &Reading) -> Res
 
 /// Whether a member of `object` asks for a check. Removes that member. Members with `known` names
 /// are other fields of the request.
-pub fn take_from(object: &mut Map<String, Value>, known: &[&str]) -> Result<bool, Problem> {
+pub(crate) fn take_from(object: &mut Map<String, Value>, known: &[&str]) -> Result<bool, Problem> {
     let others = || object.iter().filter(|(name, _)| !known.contains(&name.as_str()));
     let hides_it = |value: &Value| {
         value.as_object().is_some_and(|it| it.keys().any(|name| resembles_validate_only(name)))
@@ -83,7 +87,7 @@ pub fn take_from(object: &mut Map<String, Value>, known: &[&str]) -> Result<bool
 
 /// Whether a write that needs no body asks for a check. Also returns the request's head. A body
 /// that does not speak of a check is ignored, whatever its form.
-pub async fn without_body<E: Env>(request: Request) -> Result<(Parts, bool), Problem> {
+pub(crate) async fn without_body<E: Env>(request: Request) -> Result<(Parts, bool), Problem> {
     let (head, body) = request.into_parts();
     let in_query = in_query(&head, &[], &Reading::default())?;
     let bytes = read_bytes::<E>(&head.headers, body).await?;

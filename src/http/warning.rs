@@ -23,7 +23,7 @@ struct Ignored(Arc<Mutex<Vec<String>>>);
 
 /// Makes the answer to the request with these `extensions` say that `names` were ignored. This
 /// needs a router that has passed [`protect`](super::protect).
-pub fn warn_of_ignored(extensions: &Extensions, names: &[String]) {
+pub(crate) fn warn_of_ignored(extensions: &Extensions, names: &[String]) {
     if !names.is_empty()
         && let Some(Ignored(ignored)) = extensions.get()
     {

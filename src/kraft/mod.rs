@@ -16,11 +16,11 @@
 
 pub mod api;
 pub mod client;
-pub mod controller;
+pub(crate) mod controller;
 pub(crate) mod dates;
-pub mod http;
+pub(crate) mod http;
 #[cfg(feature = "kafka")]
-pub mod kafka;
+pub(crate) mod kafka;
 pub mod metadata;
 pub(crate) mod mover;
-pub mod service;
+pub(crate) mod service;

@@ -254,7 +254,6 @@ pub(crate) fn decode_extension<'a, T>(
 }
 
 /// Encodes `change`, for a cluster of format 5 or later.
-#[cfg_attr(not(feature = "http"), allow(dead_code, reason = "only HTTP has tokens"))]
 pub(crate) fn encode_tokens(change: &TokenChange) -> Bytes {
     codec::encode_as(LABELLED, &(Label::Tokens, change)).into()
 }

@@ -209,7 +209,7 @@ impl History {
 
 impl<M> Replicated<M> {
     /// Sets the Raft term of the entries that follow.
-    pub fn enter_term(&mut self, term: u64) {
+    pub(crate) fn enter_term(&mut self, term: u64) {
         self.history.term = term;
     }
 
@@ -221,7 +221,7 @@ impl<M> Replicated<M> {
 
     /// Whether this history may have issued `offset`. If the poller also sent a `history`, the
     /// offset must be in that epoch. A diff from any other offset could miss changes.
-    pub fn has_issued(&self, offset: Timestamp, history: Option<HistoryId>) -> bool {
+    pub(crate) fn has_issued(&self, offset: Timestamp, history: Option<HistoryId>) -> bool {
         let epoch = self.history.epoch_at(offset, self.last_stamp());
         epoch.is_some_and(|(id, _)| history.is_none_or(|history| id == history))
     }
@@ -234,17 +234,18 @@ impl<M> Replicated<M> {
     }
 
     /// The epoch that contains the stamp `at`. `None` if no remembered epoch contains it.
-    pub fn history_at(&self, at: Timestamp) -> Option<HistoryId> {
+    pub(crate) fn history_at(&self, at: Timestamp) -> Option<HistoryId> {
         self.history.epoch_at(at, self.last_stamp()).map(|(id, _)| id)
     }
 
     /// The Raft term of the epoch that contains the stamp `at`. `None` if no remembered epoch
     /// contains it.
-    pub fn term_at(&self, at: Timestamp) -> Option<u64> {
+    pub(crate) fn term_at(&self, at: Timestamp) -> Option<u64> {
         self.history.epoch_at(at, self.last_stamp()).map(|(_, term)| term)
     }
 
     /// The stamp of the first command in the oldest remembered epoch.
+    #[doc(hidden)]
     pub fn earliest_stamp(&self) -> Option<Timestamp> {
         let History { former, current, .. } = &self.history;
         former.front().map(|epoch| epoch.first).or(current.map(|epoch| epoch.first))
@@ -252,13 +253,13 @@ impl<M> Replicated<M> {
 
     /// The stamp of the first command in the Raft term `term`. It approximates the time of that
     /// term's election. `None` unless the last command is from this term.
-    pub fn first_stamp_in(&self, term: u64) -> Option<Timestamp> {
+    pub(crate) fn first_stamp_in(&self, term: u64) -> Option<Timestamp> {
         self.history.current.filter(|current| current.term == term).map(|current| current.first)
     }
 
     /// Whether a state at `earlier` is a prefix of this one. Also true if `earlier` is older than
     /// every remembered epoch.
-    pub fn continues(&self, earlier: Position) -> bool {
+    pub(crate) fn continues(&self, earlier: Position) -> bool {
         let History { former, .. } = &self.history;
         let is_forgotten = self.history.is_shortened()
             && former.front().is_some_and(|oldest| earlier.stamp < oldest.first);

@@ -5,10 +5,6 @@ use std::any::Any;
 use super::{Machine, Replicated, Timestamp, Version};
 
 /// A replicated machine of any type, as checkers see it.
-#[cfg_attr(
-    not(feature = "inspect"),
-    allow(dead_code, unreachable_pub, reason = "only checkers use it")
-)]
 pub trait Inspect: Any + Send + Sync {
     /// See [`Replicated::last_stamp`].
     fn last_stamp(&self) -> Timestamp;

@@ -48,13 +48,11 @@
 //! // Test this for your own machine, because a restarted or new node begins with a snapshot.
 //! let restored = Replicated::<Ballot>::decode(&ballot.encode())?;
 //! assert_eq!(restored.digest(), ballot.digest());
-//! # Ok::<(), yakt::codec::DecodeError>(())
+//! # Ok::<(), yakt::machine::DecodeError>(())
 //! ```
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-
-use crate::codec::{DecodeError, Parts};
 
 mod active;
 mod attribution;
@@ -67,8 +65,7 @@ mod history;
 mod idempotency;
 mod inspect;
 mod passing;
-#[doc(hidden)]
-pub mod predecessor;
+pub(crate) mod predecessor;
 mod proposal;
 mod replicated;
 #[cfg(feature = "http")]
@@ -80,30 +77,34 @@ mod tests;
 mod time;
 pub(crate) mod tokens;
 
+pub(crate) use self::internal::*;
 pub use crate::codec::described::SelfDescribing;
-pub use crate::codec::{UnsupportedVersion, Version, Versions};
+pub use crate::codec::{DecodeError, Parts, UnsupportedVersion, Version, Versions};
 pub(crate) use active::Active;
 pub use caller::CallerId;
-pub use extension::Extension;
-#[doc(hidden)]
-pub use floor::Floor;
 pub use history::{HistoryId, InvalidHistoryId, Position};
 pub use idempotency::{
     IDEMPOTENCY_ENTRIES_MAX, IDEMPOTENCY_KEY_BYTES_MAX, IDEMPOTENCY_RETENTION, IdempotencyKey,
     InvalidIdempotencyKey,
 };
-#[cfg(feature = "inspect")]
-pub use inspect::Inspect;
-#[cfg(not(feature = "inspect"))]
-pub(crate) use inspect::Inspect;
 pub use proposal::{Applied, COMMAND_BYTES_MAX, Outcome, Proposal};
+pub(crate) use replicated::Applying;
 pub(crate) use replicated::EntryResult;
-pub use replicated::{Applying, Replicated, Unfinished};
+pub use replicated::Replicated;
 pub use since::Since;
 #[cfg(feature = "http")]
 pub(crate) use since::lasting_hash;
-pub use time::{CLOCK_MAX_MICROS, STAMP_MAX_MICROS, Timestamp};
-pub use tokens::{TOKENS_MAX, Token};
+pub(crate) use time::STAMP_MAX_MICROS;
+pub use time::{CLOCK_MAX_MICROS, Timestamp};
+pub(crate) use tokens::TOKENS_MAX;
+pub use tokens::Token;
+
+/// The items that `yakt::internal` offers too.
+pub(crate) mod internal {
+    pub use super::extension::Extension;
+    pub use super::floor::Floor;
+    pub use super::inspect::Inspect;
+}
 
 /// A deterministic state machine.
 ///
@@ -429,8 +430,7 @@ pub enum Progress<M: Machine> {
 /// reading the bytes must return an equal state.
 ///
 /// ```
-/// use yakt::codec::{DecodeError, Parts};
-/// use yakt::machine::{Snapshot, Timestamp};
+/// use yakt::machine::{DecodeError, Parts, Snapshot, Timestamp};
 ///
 /// /// The sum follows from the numbers, so a snapshot omits it.
 /// struct Numbers {

@@ -17,7 +17,7 @@ use super::{IdempotencyKey, Machine, Proposal, Timestamp, UnsupportedVersion, Ve
 use crate::codec::{DecodeError, Parts};
 
 /// The first byte of every value of release 0.1.0.
-pub const FORMAT: u8 = 1;
+pub(crate) const FORMAT: u8 = 1;
 
 /// A state of format 1.
 pub trait Predecessor: Send + Sync {
@@ -42,7 +42,7 @@ pub struct Converted {
 }
 
 /// Decodes a value of format 1.
-pub fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+pub(crate) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     let parts = Parts::of_format(FORMAT, bytes);
     let mut parts =
         parts.ok_or_else(|| DecodeError::corrupt("the value does not have format 1"))?;

@@ -87,6 +87,7 @@ impl Proposal {
 
     /// Proposes to move cluster time forward.
     #[must_use]
+    #[doc(hidden)]
     pub const fn tick(clock: Timestamp) -> Self {
         Self { clock, key: None, command: None }
     }

@@ -119,7 +119,6 @@ impl<M> Replicated<M> {
         self.last_stamp
     }
 
-    #[cfg_attr(not(feature = "http"), allow(dead_code, reason = "only HTTP has tokens"))]
     pub(crate) const fn tokens(&self) -> &Tokens {
         &self.tokens
     }
@@ -179,6 +178,7 @@ impl<M: Machine> Replicated<M> {
     /// # Errors
     ///
     /// See [`apply`](Self::apply).
+    #[doc(hidden)]
     pub fn begin(&mut self, proposal: &Proposal) -> Result<Applying<M>, DecodeError> {
         let instruction = Instruction::of(proposal)?;
         self.check_version(&instruction, super::Versions::of::<M>())?;
@@ -231,6 +231,7 @@ impl<M: Machine> Replicated<M> {
     }
 
     /// Applies the next part of a command.
+    #[doc(hidden)]
     pub fn resume(&mut self, mut unfinished: Unfinished<M>) -> Applying<M> {
         match (unfinished.work)(&mut self.machine) {
             None => Applying::More(unfinished),
@@ -339,7 +340,7 @@ impl<M: Machine> Replicated<M> {
     /// # Errors
     ///
     /// The first error that `take` returns.
-    pub fn encode_in_pieces<E>(
+    pub(crate) fn encode_in_pieces<E>(
         &self,
         piece_bytes: usize,
         take: impl FnMut(&[u8]) -> Result<(), E>,

@@ -17,7 +17,7 @@ pub const CLOCK_MAX_MICROS: u64 = (1 << 32) * 1_000_000 - (1 << 40);
 /// The largest stamp, in microseconds: 2⁵³ − 1. Above it, a float cannot represent every
 /// microsecond. Stamps stay below this limit even if a trillion commands follow
 /// [`CLOCK_MAX_MICROS`].
-pub const STAMP_MAX_MICROS: u64 = (1 << 53) - 1;
+pub(crate) const STAMP_MAX_MICROS: u64 = (1 << 53) - 1;
 
 const MICROS_PER_SECOND: f64 = 1e6;
 

@@ -12,7 +12,7 @@ use super::Timestamp;
 use crate::access::AccessRole;
 
 /// Largest number of tokens that are not revoked. The state also remembers this many revoked ones.
-pub const TOKENS_MAX: usize = 1_000;
+pub(crate) const TOKENS_MAX: usize = 1_000;
 
 /// The SHA-256 digest of a token's secret.
 pub(crate) type Digest = [u8; 32];
@@ -58,7 +58,6 @@ pub(crate) enum TokenChange {
     Revoke(Digest),
 }
 
-#[cfg_attr(not(feature = "http"), allow(dead_code, reason = "only HTTP has tokens"))]
 impl TokenChange {
     /// The format that must be active. Format 5 is released, so each pattern names every field and
     /// role. An addition then does not compile until it has its format here.
@@ -80,7 +79,6 @@ impl TokenChange {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Tokens(Arc<BTreeMap<Digest, Token>>);
 
-#[cfg_attr(not(feature = "http"), allow(dead_code, reason = "only HTTP has tokens"))]
 impl Tokens {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()

@@ -32,7 +32,6 @@ pub(super) trait AnyState: Any + Send + Sync {
     fn continues(&self, earlier: Position) -> bool;
     fn active(&self) -> Active;
     fn upgrade_obstacle(&self) -> Option<&'static str>;
-    #[cfg_attr(not(feature = "http"), expect(dead_code, reason = "only HTTP has tokens"))]
     fn tokens(&self) -> &Tokens;
     fn is_retry(&self, proposal: &Proposal) -> bool;
     fn state_bytes(&self) -> u64;

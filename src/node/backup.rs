@@ -18,7 +18,6 @@ use crate::raft::backup::{Header, Prepared, Sink};
 const PIECES_AHEAD: usize = 16;
 
 /// A backup on its way to a caller.
-#[cfg_attr(not(feature = "http"), allow(dead_code, reason = "only HTTP streams a backup"))]
 pub(crate) enum Download {
     Whole(Bytes),
     /// Its length, and its pieces. After a failure, they end early.

@@ -21,7 +21,7 @@ const KEPT_MAX: usize = 64;
 }))))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
-pub struct SeenElection {
+pub(crate) struct SeenElection {
     /// The term.
     #[cfg_attr(feature = "http", schema(value_type = u64))]
     pub term: Term,
@@ -67,7 +67,7 @@ impl Elections {
 
 impl<E: Env, M: Machine> Node<E, M> {
     /// The last terms that this process has seen, the oldest first.
-    pub fn elections(&self) -> Vec<SeenElection> {
+    pub(crate) fn elections(&self) -> Vec<SeenElection> {
         self.parts.setup.elections.0.lock().iter().copied().collect()
     }
 }

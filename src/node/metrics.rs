@@ -38,7 +38,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// The metrics of this node. The check for `yakt_ready` takes at most `limit`.
-    pub async fn scrape(&self, limit: Duration) -> Scrape {
+    pub(crate) async fn scrape(&self, limit: Duration) -> Scrape {
         let is_ready = self.serves(limit).await;
         // The state is read before the status. So the committed index is not behind the applied one.
         let (image, status) = (self.any_image(), self.status());

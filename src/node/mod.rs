@@ -50,7 +50,6 @@ use uuid::Uuid;
 use crate::env::{Env, rt};
 use crate::machine::command::{encode_command, encode_extension};
 use crate::machine::{Extension, IdempotencyKey, Machine, Timestamp, Version};
-use crate::raft::NodeId;
 
 mod any_state;
 pub(crate) mod attribution;
@@ -93,30 +92,40 @@ pub(crate) mod tokens;
 mod versions;
 pub(crate) mod warrant;
 
+pub use crate::raft::config::RaftOptions;
+pub use crate::raft::{
+    AppliedState, Breach, ClusterClock, Incompatible, NodeId, OpenError, Term, TermIndex,
+    Unreachable,
+};
 use any_state::{typed, typed_image};
 pub(crate) use backup::Download;
-pub use elections::SeenElection;
+pub(crate) use elections::SeenElection;
+pub(crate) use error::SkipError;
 pub use error::{
-    BackupError, MemberError, ProposeError, ReadError, RunError, SkipError, SnapshotError,
-    UpgradeError,
+    BackupError, MemberError, ProposeError, ReadError, RunError, SnapshotError, UpgradeError,
 };
 pub(crate) use machine_type::AnyMachine;
 use machine_type::TypeOf;
 use member::{AnyImageRef, AppliedStateRef, Member};
-pub use options::{
-    ConnectionLimits, HTTP_CONNECTIONS_MAX, NodeOptions, QUOTA_BYTES, RAFT_CONNECTIONS_MAX,
-};
+pub use options::{ConnectionLimits, NodeOptions};
+pub(crate) use options::{HTTP_CONNECTIONS_MAX, QUOTA_BYTES};
 pub use read::Consistency;
 use requests::InProgress;
 use service::ServiceSlot;
 pub use service::{LeaderService, ServiceFuture};
+pub use setup::PROPOSALS_MAX;
 use setup::Setup;
-pub use setup::{BACKUPS_MAX, PROPOSALS_MAX};
-pub use status::{ClusterStatus, LogStatus, MemberStatus, NodeStatus, PendingUpgrade, Role};
+pub use status::{ClusterStatus, MemberStatus, PendingUpgrade, Role};
+pub(crate) use status::{LogStatus, NodeStatus};
+pub use timing::REQUEST_DEADLINE;
 use timing::RETRY_PAUSE;
-pub use timing::{CLOCK_LEAD_MAX, REQUEST_DEADLINE, TIME_RESOLUTION};
 #[cfg(feature = "http")]
-pub use tokens::{TOKEN_PREFIX, TokenError, random_token};
+pub(crate) use tokens::{TOKEN_PREFIX, TokenError, random_token};
+
+/// The items that `yakt::internal` offers too.
+pub(crate) mod internal {
+    pub use super::timing::CLOCK_LEAD_MAX;
+}
 
 /// The handle of a node. All clones refer to the same node.
 ///
@@ -229,19 +238,19 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     /// The id of this process: [`NodeOptions::instance`].
     #[must_use]
-    pub fn instance(&self) -> Uuid {
+    pub(crate) fn instance(&self) -> Uuid {
         self.parts.setup.instance
     }
 
     /// The limits on the connections that this node accepts.
     #[must_use]
-    pub fn connection_limits(&self) -> ConnectionLimits {
+    pub(crate) fn connection_limits(&self) -> ConnectionLimits {
         self.parts.setup.options.connections
     }
 
     /// The limit on the size of the state while this node leads: [`NodeOptions::quota`].
     #[must_use]
-    pub fn quota(&self) -> u64 {
+    pub(crate) fn quota(&self) -> u64 {
         self.parts.setup.options.quota
     }
 
@@ -257,6 +266,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// The TLS settings of this node, for a further listener of its service.
+    #[doc(hidden)]
     pub fn transport(&self) -> &crate::transport::Transport {
         &self.parts.setup.transport
     }
@@ -407,7 +417,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// # Errors
     ///
     /// See [`ReadError`].
-    pub async fn read_at(
+    pub(crate) async fn read_at(
         &self,
         consistency: Consistency,
         limit: Duration,
@@ -440,9 +450,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// The call checks the state after each batch of log entries, so `ready` must be cheap.
     pub async fn wait_for(
         &self,
-        ready: impl Fn(&crate::raft::state_machine::AppliedState<rt::Instant<E>, M>) -> bool
-        + Send
-        + Sync,
+        ready: impl Fn(&AppliedState<rt::Instant<E>, M>) -> bool + Send + Sync,
     ) -> Option<AppliedStateRef<E, M>> {
         let member = self.member()?;
         member
@@ -454,6 +462,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// The state that this node has applied. `None` before it has opened its directory, and during a
     /// [fault of its machine](ReadError::MachineFault).
     #[must_use]
+    #[doc(hidden)]
     pub fn image(&self) -> Option<AppliedStateRef<E, M>> {
         self.shown_image().map(typed_image::<E, M>)
     }
@@ -587,7 +596,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// The log of this node, and the counters of its work. All are 0 before the node has opened its
     /// directory.
     #[must_use]
-    pub fn log_status(&self) -> LogStatus {
+    pub(crate) fn log_status(&self) -> LogStatus {
         self.member().map(Member::log_status).unwrap_or_default()
     }
 
@@ -603,14 +612,14 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// `limit`, and the leader must be able to commit entries. This costs one round of a
     /// linearizable read, shared by all callers that ask at the same time. `false` while the node
     /// is stopping.
-    pub async fn serves(&self, limit: Duration) -> bool {
+    pub(crate) async fn serves(&self, limit: Duration) -> bool {
         self.check_ready(limit).await.is_ok()
     }
 
     /// The difference between cluster time, as this node estimates it, and this node's wall clock,
     /// in seconds. Positive if cluster time is ahead, and 0 before the node has applied a command.
     #[must_use]
-    pub fn cluster_time_ahead(&self) -> f64 {
+    pub(crate) fn cluster_time_ahead(&self) -> f64 {
         let Some(image) = self.any_image().filter(|image| image.state().position().is_some())
         else {
             return 0.0;

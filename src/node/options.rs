@@ -13,15 +13,15 @@ use crate::raft::observe::Observer;
 use crate::transport::TlsOptions;
 
 /// Default limit on ordinary HTTP connections. Each takes a file descriptor and about 20 KiB.
-pub const HTTP_CONNECTIONS_MAX: usize = 4_096;
+pub(crate) const HTTP_CONNECTIONS_MAX: usize = 4_096;
 
 /// Default limit on connections from other nodes. A peer opens up to five. So 128 suffice for a
 /// dozen nodes, even while their old connections have not timed out yet.
-pub const RAFT_CONNECTIONS_MAX: usize = 128;
+pub(super) const RAFT_CONNECTIONS_MAX: usize = 128;
 
 /// Default [quota](NodeOptions::quota): 2 GiB, which is also the limit of a snapshot. That is room
 /// for more than ten million partitions of the metadata.
-pub const QUOTA_BYTES: u64 = 2 << 30;
+pub(crate) const QUOTA_BYTES: u64 = 2 << 30;
 
 /// Default time for which every member runs a new program, before the cluster activates its
 /// version. An operator can return to the old program meanwhile.
@@ -63,6 +63,7 @@ pub struct NodeOptions {
     /// The data directory.
     pub data: PathBuf,
     /// The settings of Raft.
+    #[doc(hidden)]
     pub raft: RaftOptions,
     /// Limits on the connections that the node accepts.
     pub connections: ConnectionLimits,
@@ -155,6 +156,7 @@ pub struct ConnectionLimits {
     /// [`http::FAREWELLS_MAX`](crate::http::FAREWELLS_MAX)) are extra.
     pub http: usize,
     /// Connections on the Raft port.
+    #[doc(hidden)]
     pub raft: usize,
 }
 

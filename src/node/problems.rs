@@ -37,6 +37,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// The conditions of this node that need an operator, such as a full quota. Each is a sentence
     /// whose wording may change. The call measures the state, as a scrape of the metrics does.
     #[must_use]
+    #[doc(hidden)]
     pub fn problems(&self) -> Vec<String> {
         let mut problems = Vec::new();
         if let Some(member) = self.member() {
@@ -58,6 +59,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// The conditions of this node that may become [problems](Self::problems), such as a nearly
     /// full disk. Each is a sentence whose wording may change.
     #[must_use]
+    #[doc(hidden)]
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = self.parts.setup.warnings();
         warnings.extend(self.member().and_then(Member::upgrade_warning));

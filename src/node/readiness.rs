@@ -13,7 +13,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// # Errors
     ///
     /// A sentence for operators.
-    pub async fn check_ready(&self, limit: Duration) -> Result<(), String> {
+    pub(crate) async fn check_ready(&self, limit: Duration) -> Result<(), String> {
         let (setup, member) = (&self.parts.setup, self.member());
         let commits = match member {
             Some(member) if !setup.is_stopping() => member.leader_commits(limit).await,

@@ -26,7 +26,7 @@ pub const PROPOSALS_MAX: usize = 8_192;
 
 /// Largest number of backups that a node sends at the same time. Each holds its bytes or a copy of
 /// the state. With two, one stalled download does not block the next.
-pub const BACKUPS_MAX: usize = 2;
+pub(super) const BACKUPS_MAX: usize = 2;
 
 /// A node's environment and settings. They exist before the node starts.
 pub(super) struct Setup<E: Env> {

@@ -99,6 +99,7 @@ pub struct PendingUpgrade {
 
 impl ClusterStatus {
     /// The status of `node` before it has opened its directory. It knows no cluster.
+    #[doc(hidden)]
     #[must_use]
     pub fn starting(node: NodeId) -> Self {
         Self {
@@ -217,7 +218,7 @@ pub enum Role {
 /// A node's log, and the counters of its work. `/metrics` shows them.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
-pub struct LogStatus {
+pub(crate) struct LogStatus {
     /// The index of the last entry.
     pub last: u64,
     /// The last index in the snapshot.

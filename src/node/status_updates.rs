@@ -19,6 +19,7 @@ const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 impl<E: Env, M: Machine> Node<E, M> {
     /// The status of this node: now, after each step of an election, after each change of members,
     /// and otherwise every second. The stream ends when the node stops.
+    #[doc(hidden)]
     pub fn status_updates(&self) -> impl Stream<Item = NodeStatus> + Send + use<E, M> {
         stream::unfold((self.clone(), None), |(node, last)| async {
             let mut status = match last {

@@ -73,7 +73,7 @@ pub(super) const OVERTAKEN_LIMIT: Duration = Duration::from_millis(500);
 /// log. Otherwise a later leader with a slower clock could stamp a change with an earlier time, and
 /// the client would miss that change. With one second, all pollers of an idle cluster together
 /// cause at most one log entry a second.
-pub const TIME_RESOLUTION: Duration = Duration::from_secs(1);
+pub(super) const TIME_RESOLUTION: Duration = Duration::from_secs(1);
 
 /// Largest lag of cluster time in an idle cluster.
 ///

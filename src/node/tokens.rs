@@ -22,7 +22,7 @@ use crate::program_name::PROGRAM;
 use crate::quote::quoted;
 
 /// The start of every token that a cluster creates. Scanners for leaked secrets can look for it.
-pub const TOKEN_PREFIX: &str = "yakt_";
+pub(crate) const TOKEN_PREFIX: &str = "yakt_";
 
 /// Longest name of a token. A secret is longer, so it is never taken for a name.
 const NAME_CHARS_MAX: usize = 64;
@@ -81,7 +81,7 @@ pub(crate) fn digest_of(secret: &str) -> Digest {
 }
 
 /// A new secret of 256 random bits.
-pub fn random_token<E: Env>() -> Secret {
+pub(crate) fn random_token<E: Env>() -> Secret {
     let mut secret = TOKEN_PREFIX.to_owned();
     for _ in 0..4 {
         let _ = write!(secret, "{:016x}", rt::random::<E>());
@@ -115,6 +115,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// # Errors
     ///
     /// See [`ReadError`].
+    #[doc(hidden)]
     pub async fn tokens(&self) -> Result<Vec<Token>, ReadError> {
         let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
         let mut tokens: Vec<_> = image.state().tokens().all().cloned().collect();
@@ -128,6 +129,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// # Errors
     ///
     /// See [`TokenError`].
+    #[doc(hidden)]
     pub async fn add_token(
         &self,
         name: &str,
@@ -181,6 +183,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// # Errors
     ///
     /// See [`TokenError`].
+    #[doc(hidden)]
     pub async fn revoke_token(&self, name: &str) -> Result<Token, TokenError> {
         let deadline = rt::now::<E>() + REQUEST_DEADLINE;
         let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;

@@ -10,8 +10,6 @@
 //!
 //! Limit: a forwarded change carries no credentials, so the leader cannot check it again.
 
-#![cfg_attr(not(feature = "kafka"), allow(dead_code, reason = "only listeners have callers"))]
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

@@ -18,10 +18,10 @@ use super::types::{CommittedLeader, EntryId, Members, Membership, SnapshotMeta, 
 use crate::env::Env;
 
 /// The Raft handle of a node that runs in the environment `E`.
-pub type Raft<E> = openraft::Raft<TypeConfig<E>, AnyStateMachine<E>>;
+pub(crate) type Raft<E> = openraft::Raft<TypeConfig<E>, AnyStateMachine<E>>;
 
 /// A snapshot as openraft passes it around.
-pub type NodeSnapshot<E> = Snapshot<CommittedLeader, Members, SnapshotData<E>>;
+pub(super) type NodeSnapshot<E> = Snapshot<CommittedLeader, Members, SnapshotData<E>>;
 
 type Pinned<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 

@@ -218,7 +218,7 @@ impl<E: Env> Candidacy<E> {
 }
 
 /// The memberships among `entries`.
-pub fn memberships(entries: &[LogEntry]) -> impl Iterator<Item = &Members> {
+pub(crate) fn memberships(entries: &[LogEntry]) -> impl Iterator<Item = &Members> {
     entries.iter().filter_map(|entry| match &entry.payload {
         EntryPayload::Membership(members) => Some(members),
         _ => None,

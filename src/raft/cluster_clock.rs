@@ -28,7 +28,7 @@ pub struct ClusterClock<I> {
 impl<I: Instant> ClusterClock<I> {
     /// A clock that shows `stamp` at `now`.
     #[must_use]
-    pub fn new(stamp: Timestamp, now: I) -> Self {
+    pub(crate) fn new(stamp: Timestamp, now: I) -> Self {
         Self { stamp, at: now }
     }
 
@@ -43,7 +43,7 @@ impl<I: Instant> ClusterClock<I> {
 
     /// Sets the clock to `stamp` if the stamp is ahead of the clock. `now` is the time at which the
     /// stamp's command was applied.
-    pub fn observe(&mut self, stamp: Timestamp, now: I) {
+    pub(crate) fn observe(&mut self, stamp: Timestamp, now: I) {
         if stamp > self.reading(now) {
             *self = Self::new(stamp, now);
         }

@@ -4,15 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Counts events and their bytes since the start of the process. Clones share the counts.
-///
-/// ```
-/// use yakt::raft::Counter;
-///
-/// let sent = Counter::default();
-/// sent.record(300);
-/// sent.record(200);
-/// assert_eq!((sent.events(), sent.bytes()), (2, 500));
-/// ```
 #[derive(Clone, Debug, Default)]
 pub struct Counter(Arc<Counts>);
 

@@ -56,7 +56,7 @@ use std::io;
 
 use openraft::raft::AppendEntriesRequest;
 
-pub use super::breach::{Breach, Breaches};
+pub(crate) use super::breach::{Breach, Breaches};
 use super::log::LogStore;
 use super::types::{Ballot, EntryId, SnapshotMeta, TermIndex, TypeConfig};
 use crate::env::Env;

@@ -35,17 +35,9 @@
 //! All of these modules except `config` are public only with the feature `inspect`. Semantic
 //! versioning does not cover them.
 
-#![cfg_attr(
-    not(feature = "inspect"),
-    allow(dead_code, unreachable_pub, unused_imports, reason = "checkers use the other items")
-)]
-
 mod any_machine;
 pub(crate) mod backup;
 mod breach;
-#[cfg(feature = "inspect")]
-pub mod candidacy;
-#[cfg(not(feature = "inspect"))]
 pub(crate) mod candidacy;
 pub(crate) mod checkpoints;
 mod checksum;
@@ -55,64 +47,44 @@ pub mod config;
 pub(crate) mod core_log;
 mod counter;
 mod database;
-#[cfg(feature = "inspect")]
-pub mod guard;
-#[cfg(not(feature = "inspect"))]
 pub(crate) mod guard;
 mod incompatible;
 mod log;
 pub(crate) mod machine_health;
 pub(crate) mod memory_file;
-#[cfg(feature = "inspect")]
 pub mod network;
-#[cfg(not(feature = "inspect"))]
-pub(crate) mod network;
-#[cfg(feature = "inspect")]
 pub mod observe;
-#[cfg(not(feature = "inspect"))]
-pub(crate) mod observe;
 pub(crate) mod offline;
 mod open_error;
 mod open_files;
 mod progress;
 pub(crate) mod results;
 pub(crate) mod roles;
-#[cfg(feature = "inspect")]
-pub mod state_machine;
-#[cfg(not(feature = "inspect"))]
 pub(crate) mod state_machine;
-#[cfg(feature = "inspect")]
 pub mod storage;
-#[cfg(not(feature = "inspect"))]
-pub(crate) mod storage;
 mod timings;
 mod types;
-#[cfg(feature = "inspect")]
 pub mod wire;
-#[cfg(not(feature = "inspect"))]
-pub(crate) mod wire;
 
 pub use breach::Breach;
 pub use cluster_clock::ClusterClock;
-pub use counter::Counter;
+pub(crate) use counter::Counter;
 pub use incompatible::Incompatible;
-pub use network::health::{PeerHealth, Unreachable};
+pub use network::health::Unreachable;
 pub use state_machine::AppliedState;
-pub use storage::{CLAIMED_NAME, OpenError};
+pub(crate) use storage::CLAIMED_NAME;
+pub use storage::OpenError;
 pub(crate) use timings::Timings;
 pub(crate) use types::{JointEdit, proposal_of};
 pub use types::{NodeId, Peer, Term, TermIndex};
 
-#[cfg(feature = "inspect")]
 pub use openraft_types::*;
-#[cfg(not(feature = "inspect"))]
-pub(crate) use openraft_types::*;
 
 /// These types depend on the version of openraft.
 mod openraft_types {
-    pub use super::any_machine::{AnyStateMachine, NodeSnapshot, Raft};
+    pub(crate) use super::any_machine::{AnyStateMachine, Raft};
     pub use super::types::{
-        Ballot, CommittedLeader, EntryId, Leader, LogEntry, Membership, Payload, Reply,
-        SharedProposal, SnapshotMeta, TypeConfig,
+        Ballot, EntryId, Leader, LogEntry, Membership, Payload, Reply, SharedProposal,
+        SnapshotMeta, TypeConfig,
     };
 }

@@ -25,7 +25,7 @@ pub type Term = u64;
 /// The leader of a term. A term has at most one, as in the Raft paper.
 pub type Leader = LeaderId<Term, NodeId>;
 /// The part of a [`Leader`] that an [`EntryId`] contains: its term.
-pub type CommittedLeader = <Leader as RaftLeaderId>::Committed;
+pub(super) type CommittedLeader = <Leader as RaftLeaderId>::Committed;
 /// The id of an entry: term and index.
 pub type EntryId = LogId<CommittedLeader>;
 /// The voters and the other members of a cluster.
@@ -47,7 +47,7 @@ pub type Ballot = Vote<Leader>;
 /// It is displayed as `TERM.INDEX`:
 ///
 /// ```
-/// assert_eq!(yakt::raft::TermIndex { term: 3, index: 17 }.to_string(), "3.17");
+/// assert_eq!(yakt::node::TermIndex { term: 3, index: 17 }.to_string(), "3.17");
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TermIndex {

@@ -19,11 +19,6 @@
 //! }
 //! ```
 
-#![cfg_attr(
-    not(feature = "metadata"),
-    allow(dead_code, unreachable_pub, reason = "the metadata's client offers the rest")
-)]
-
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;

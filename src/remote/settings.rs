@@ -46,7 +46,6 @@ pub(crate) struct Opened {
     pub(crate) addrs: Vec<String>,
     pub(crate) credentials: Credentials,
     /// The file of authorities, if TLS is used.
-    #[cfg_attr(not(feature = "app"), allow(dead_code, reason = "only commands show it"))]
     pub(crate) ca: Option<PathBuf>,
 }
 

@@ -27,7 +27,7 @@ pub struct Certificate {
 
 impl Certificate {
     /// Whether it belongs to a node.
-    pub fn is_of_node(&self) -> bool {
+    pub(crate) fn is_of_node(&self) -> bool {
         self.units.iter().any(|unit| unit == NODE_UNIT)
     }
 

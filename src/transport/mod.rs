@@ -15,8 +15,6 @@
 //! Certificates are checked again after a reload, and when one of them or an authority ends. So a
 //! revocation or an expiry also ends the rights of open connections. TLS sessions are never resumed.
 
-#![cfg_attr(not(feature = "kafka"), allow(dead_code, reason = "the other listeners use the rest"))]
-
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,21 +33,29 @@ mod wire;
 
 #[cfg(not(feature = "tls"))]
 use self::absent as tls;
-pub use self::certificate::{Certificate, NODE_UNIT, Untrusted};
+pub(crate) use self::certificate::Untrusted;
+pub use self::certificate::{Certificate, NODE_UNIT};
+pub(crate) use self::internal::*;
 use self::rewound::Rewound;
+#[cfg(feature = "tls")]
+pub use self::tls::Pem;
 pub use self::tls::TlsOptions;
 #[cfg(feature = "tls")]
-pub use self::tls::{Pem, read_pem};
+pub(crate) use self::tls::read_pem;
 use self::tls::{Presented, Tls};
 #[cfg(feature = "cli")]
 pub(crate) use self::tls::{pem::BEGIN, pem_text};
-pub use self::wire::Wire;
+
+/// The items that `yakt::internal` offers too.
+pub(crate) mod internal {
+    pub use super::wire::Wire;
+}
 
 /// The first bytes of every TLS connection: a handshake record of version 3.x.
 const TLS_START: [u8; 2] = [0x16, 0x03];
 
 /// Longest time that a caller may take for its first bytes and its handshake.
-pub const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
+pub(crate) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
 
 /// The use of TLS on one port. A running cluster passes through all three, in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -67,6 +73,7 @@ pub enum TlsMode {
 /// The way in which a listener treats a certificate that is not valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub enum Scrutiny {
     /// The handshake succeeds, and the listener asks [`Caller::certificate`] for each request.
     PerRequest,
@@ -78,7 +85,6 @@ pub enum Scrutiny {
 
 /// The settings of a port that checks certificates as Java does: see `tls::java`.
 #[derive(Clone, Copy, Debug)]
-#[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "only TLS reads them"))]
 pub(crate) struct JavaRules {
     pub(crate) checks_host: bool,
     pub(crate) allows_tls_1_2: bool,
@@ -88,6 +94,7 @@ pub(crate) struct JavaRules {
 
 /// The other end of an accepted connection. An HTTP request has it as an extension.
 #[derive(Clone, Debug)]
+#[doc(hidden)]
 pub struct Caller {
     address: Arc<str>,
     is_encrypted: bool,
@@ -96,12 +103,12 @@ pub struct Caller {
 
 impl Caller {
     /// Its IP address, without the port.
-    pub fn address(&self) -> &str {
+    pub(crate) fn address(&self) -> &str {
         &self.address
     }
 
     /// Whether it speaks TLS.
-    pub const fn is_encrypted(&self) -> bool {
+    pub(crate) const fn is_encrypted(&self) -> bool {
         self.is_encrypted
     }
 
@@ -110,13 +117,14 @@ impl Caller {
     /// # Errors
     ///
     /// When that certificate is not valid now.
-    pub fn certificate(&self) -> Result<Option<&Certificate>, Untrusted> {
+    pub(crate) fn certificate(&self) -> Result<Option<&Certificate>, Untrusted> {
         self.presented.as_deref().map(Presented::check).transpose()
     }
 }
 
 /// The TLS settings of one node or client. Clones share them.
 #[derive(Clone, Debug, Default)]
+#[doc(hidden)]
 pub struct Transport(Option<Arc<Tls>>);
 
 impl Transport {
@@ -127,7 +135,7 @@ impl Transport {
 
     /// The transport of the node that its peers reach at `addr`. It reads the certificates now, and
     /// checks them as those peers would: see [`fault`](Self::fault).
-    pub fn of_node<E: Env>(env: &E, options: Option<TlsOptions>, addr: &str) -> Self {
+    pub(crate) fn of_node<E: Env>(env: &E, options: Option<TlsOptions>, addr: &str) -> Self {
         Self(options.map(|options| Arc::new(Tls::new(env, options, Some(host_of(addr)), None))))
     }
 
@@ -147,12 +155,12 @@ impl Transport {
     }
 
     /// The reason why the certificates could not be loaded, if they never were.
-    pub fn fault(&self) -> Option<String> {
+    pub(crate) fn fault(&self) -> Option<String> {
         self.0.as_ref()?.fault()
     }
 
     /// The mode of the Raft port. `None` without TLS.
-    pub fn mode(&self) -> Option<TlsMode> {
+    pub(crate) fn mode(&self) -> Option<TlsMode> {
         self.0.as_ref().map(|tls| tls.mode())
     }
 
@@ -182,7 +190,7 @@ impl Transport {
     /// # Errors
     ///
     /// When a client that dials `addr` would refuse the certificate for its names.
-    pub fn check_host(&self, addr: &str) -> Result<(), Untrusted> {
+    pub(crate) fn check_host(&self, addr: &str) -> Result<(), Untrusted> {
         self.0.as_ref().map_or(Ok(()), |tls| tls.check_host(&host_of(addr)))
     }
 
@@ -206,6 +214,7 @@ impl Transport {
     /// # Errors
     ///
     /// When the handshake fails, or takes longer than `limit`.
+    #[doc(hidden)]
     pub async fn accept<E: Env, S: Stream>(
         &self,
         stream: S,
@@ -248,6 +257,7 @@ impl Transport {
     ///
     /// See [`open`](Self::open).
     #[expect(clippy::manual_async_fn, reason = "callers cannot prove `Send` for every `Env`")]
+    #[doc(hidden)]
     pub fn dial<E: Env>(
         &self,
         env: &E,
@@ -263,7 +273,7 @@ impl Transport {
 }
 
 /// Whether other machines can reach a listener whose bound address is `addr`.
-pub fn is_exposed(addr: &str) -> bool {
+pub(crate) fn is_exposed(addr: &str) -> bool {
     addr.parse::<std::net::SocketAddr>().is_ok_and(|addr| !addr.ip().to_canonical().is_loopback())
 }
 

@@ -17,6 +17,7 @@ mod large;
 mod ledger;
 mod links;
 mod mistakes;
+mod names;
 mod operations;
 mod payment_service;
 mod payments;
@@ -73,7 +74,8 @@ fn run(command: &mut Command, args: &str) -> (i32, String) {
 
 /// Sweeps `scenario` with the simulator `name`, and checks that its model has judged every run.
 fn assert_passes(name: &str, scenario: &str) {
-    let (directory, seeds) = (Directory::new(scratch()), yakt_sim::runner::Seeds::from_env(2));
+    let (directory, seeds) =
+        (Directory::new(scratch()), yakt_sim::internal::runner::Seeds::from_env(2));
     let args = format!(
         "sweep --scenario {scenario} --from {} --seeds {} --twice-every 0 --json",
         seeds.base, seeds.count

@@ -5,21 +5,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde_json::json;
-use yakt::kraft::kafka::protocol::admin::{
+use yakt::internal::kafka::protocol::admin::{
     ConfigEdit, CreateTopicsRequest, EditedResource, IncrementalAlterConfigsRequest, NewTopic,
 };
-use yakt::kraft::kafka::protocol::batch::Batch;
-use yakt::kraft::kafka::protocol::brokers::{
+use yakt::internal::kafka::protocol::batch::Batch;
+use yakt::internal::kafka::protocol::brokers::{
     BrokerHeartbeatRequest, BrokerListener, BrokerRegistrationRequest,
 };
-use yakt::kraft::kafka::protocol::quorum::{
+use yakt::internal::kafka::protocol::quorum::{
     DescribeQuorumRequest, FeatureLevels, FetchPartition, FetchRequest, FetchTopic,
     FetchedPartition, PartitionIndex, QuorumTopic, ReplicaState,
 };
-use yakt::kraft::kafka::protocol::records::LogRecord;
-use yakt::kraft::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID, resource};
+use yakt::internal::kafka::protocol::records::LogRecord;
+use yakt::internal::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID, resource};
+use yakt::internal::raft::config::LOG_ENTRIES_KEPT;
 use yakt::metadata::Uuid;
-use yakt::raft::config::LOG_ENTRIES_KEPT;
 
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for, within};

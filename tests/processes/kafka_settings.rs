@@ -3,7 +3,7 @@
 use std::net::{SocketAddr, TcpStream};
 
 use serde_json::Value;
-use yakt::kraft::kafka::protocol::{
+use yakt::internal::kafka::protocol::{
     self, admin, brokers, code, decode_response, encode_request, quorum, resource, security,
 };
 use yakt::metadata::Uuid;

@@ -1,7 +1,7 @@
 //! HTTP and the command line show the state that only Kafka mode has.
 
 use serde_json::{Value, json};
-use yakt::kraft::kafka::protocol::{brokers, code, controllers, tokens};
+use yakt::internal::kafka::protocol::{brokers, code, controllers, tokens};
 use yakt::metadata::Uuid;
 
 use crate::kafka_client::call;

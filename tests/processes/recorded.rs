@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use serde_json::{Map, Value, json};
-use yakt::kraft::kafka::protocol::batch::Batch;
-use yakt::kraft::kafka::protocol::quorum::{
+use yakt::internal::kafka::protocol::batch::Batch;
+use yakt::internal::kafka::protocol::quorum::{
     FetchPartition, FetchRequest, FetchSnapshotRequest, FetchTopic, FetchedPartition,
     SnapshotPartition, SnapshotTopic,
 };
-use yakt::kraft::kafka::protocol::records::LogRecord;
-use yakt::kraft::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID};
+use yakt::internal::kafka::protocol::records::LogRecord;
+use yakt::internal::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID};
 
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};
@@ -113,7 +113,9 @@ impl Recording {
             }
             cluster.run(id, command);
         }
-        nodes.iter().for_each(|(id, _)| cluster.wait_until_ready(*id));
+        for (id, _) in nodes {
+            cluster.wait_until_ready(*id);
+        }
         assert_floor(cluster);
     }
 

@@ -30,7 +30,9 @@ fn start(cluster: &mut Cluster, ids: &[u64]) {
         command.arg(ensemble(cluster));
         cluster.run(id, command);
     }
-    ids.iter().for_each(|id| cluster.wait_until_ready(*id));
+    for id in ids {
+        cluster.wait_until_ready(*id);
+    }
     assert_floor(cluster);
 }
 
@@ -47,7 +49,12 @@ fn assert_has(cluster: &Cluster, acknowledged: &Map<String, Value>) {
                 .filter(|it| it["topicUUID"] == topic["topicUUID"])
                 .map(|it| (it["partitionId"].as_u64(), &it["replicas"]))
                 .collect();
-            assert_eq!(json!(Vec::from_iter(found.values())), *replicas, "{name} at {}", node.id);
+            assert_eq!(
+                json!(found.values().collect::<Vec<_>>()),
+                *replicas,
+                "{name} at {}",
+                node.id
+            );
         }
     }
 }

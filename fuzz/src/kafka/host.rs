@@ -8,13 +8,13 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Mutex, mpsc};
 use yakt::access::Secret;
 use yakt::env::rt;
-use yakt::kraft::kafka::protocol::batch::Batch;
-use yakt::kraft::kafka::protocol::{Request, decode_response};
-use yakt::kraft::kafka::{self, Authorizer, KafkaOptions};
-use yakt::kraft::service::Node;
+use yakt::internal::kafka::protocol::batch::Batch;
+use yakt::internal::kafka::protocol::{Request, decode_response};
+use yakt::internal::kafka::{self, Authorizer, KafkaOptions};
+use yakt::internal::kraft::Node;
+use yakt::internal::raft::config::RaftOptions;
 use yakt::metadata::Uuid;
 use yakt::node::NodeOptions;
-use yakt::raft::config::RaftOptions;
 
 use super::requests::{self, CLUSTER_ID};
 use crate::recovery::disk::Disk;

@@ -11,7 +11,7 @@
 
 use std::cell::RefCell;
 
-use yakt::kraft::kafka::protocol::{APIS, Header, reencode};
+use yakt::internal::kafka::protocol::{APIS, Header, reencode};
 use yakt::metadata::Uuid;
 
 use self::host::Host;

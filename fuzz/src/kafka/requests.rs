@@ -1,6 +1,6 @@
 //! Valid requests, for the node's first contents and for the corpus.
 
-use yakt::kraft::kafka::protocol::{
+use yakt::internal::kafka::protocol::{
     METADATA_TOPIC_ID, Request, admin, brokers, encode_request, quorum, resource, security,
 };
 use yakt::metadata::Uuid;

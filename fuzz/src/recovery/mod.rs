@@ -17,14 +17,16 @@ use std::sync::{Arc, Once};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use openraft::{Membership as RaftMembership, RaftLogReader};
-use yakt::machine::{Proposal, Timestamp};
-use yakt::metadata::{Change, CreateTopic, State, Uuid};
-use yakt::raft::storage::{
-    FILE_NAME, Identity, LogStore, OpenError, OpenFiles, SnapshotStore, Store,
+use yakt::internal::metadata::{Change, CreateTopic, State};
+use yakt::internal::raft::storage::{
+    FILE_NAME, Identity, LogStore, OpenFiles, SnapshotStore, Store,
 };
-use yakt::raft::{
+use yakt::internal::raft::{
     Ballot, EntryId, LogEntry, Membership, Payload, Peer, SharedProposal, SnapshotMeta, TypeConfig,
 };
+use yakt::machine::{Proposal, Timestamp};
+use yakt::metadata::Uuid;
+use yakt::node::OpenError;
 
 use self::disk::{Disk, Survivors};
 use self::env::DiskEnv;

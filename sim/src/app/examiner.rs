@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use madsim::runtime::Runtime;
 use serde_json::Value;
-use yakt::codec::DecodeError;
-use yakt::machine::{Applied, Outcome, Proposal, Timestamp};
+use yakt::machine::{Applied, DecodeError, Outcome, Proposal, Timestamp};
 
 use super::effects;
 use super::mistake::{Cause, Checked, guarded};

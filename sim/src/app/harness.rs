@@ -95,15 +95,6 @@ fn test_path(module: &str) -> Vec<&str> {
     module.split("::").skip(1).chain([TEST]).collect()
 }
 
-/// Runs the kept schedules and the seeds of `system`, whose test is in `module`.
-///
-/// # Errors
-///
-/// The description of the first failure.
-pub fn test(system: Sut, module: &str) -> Result<(), Box<dyn Error>> {
-    run(Simulation { system, seeds: SEEDS }, module)
-}
-
 fn run(Simulation { system, seeds }: Simulation, module: &str) -> Result<(), Box<dyn Error>> {
     if child(system).is_some() {
         // The runner has the outcome as a message.

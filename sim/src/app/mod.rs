@@ -47,7 +47,7 @@ mod system;
 mod timers;
 mod values;
 
-pub use self::harness::{Place, Simulation, test};
+pub use self::harness::{Place, Simulation};
 pub use self::options::{Check, Plain};
 pub(crate) use self::program::node;
 pub(crate) use self::replay::judge;
@@ -97,8 +97,8 @@ pub(crate) use self::values::describe;
 macro_rules! check {
     (@options [$check:expr, $commands:expr, $queries:expr, $effects:ident] $(,)?) => {{
         #[allow(unused_imports, reason = "a service may have both traits")]
-        use $crate::app::Plain as _;
-        $check.$effects().find_events().simulation(|| $commands, || $queries, $crate::app::Place {
+        use $crate::internal::app::Plain as _;
+        $check.$effects().find_events().simulation(|| $commands, || $queries, $crate::internal::app::Place {
             package: env!("CARGO_PKG_NAME"),
             program: option_env!("CARGO_BIN_NAME"),
             is_integration_test: option_env!("CARGO_TARGET_TMPDIR").is_some(),
@@ -160,9 +160,9 @@ macro_rules! check {
     };
     (@system $app:ty $(, $($options:tt)*)?) => {
         $crate::check!(@options [
-            $crate::app::Check::<$app>::default(),
-            $crate::app::Check::<$app>::any_command(),
-            $crate::app::Check::<$app>::any_query(),
+            $crate::internal::app::Check::<$app>::default(),
+            $crate::internal::app::Check::<$app>::any_command(),
+            $crate::internal::app::Check::<$app>::any_query(),
             find_effects
         ] $(, $($options)*)?)
     };

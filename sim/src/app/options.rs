@@ -7,8 +7,9 @@ use proptest::arbitrary::{Arbitrary, any};
 use proptest::strategy::Strategy;
 use yakt::App;
 use yakt::app::{Effects, Events};
-use yakt::machine::{CallerId, Inspect, Machine, Timestamp};
-use yakt::raft::NodeId;
+use yakt::internal::machine::Inspect;
+use yakt::machine::{CallerId, Machine, Timestamp};
+use yakt::node::NodeId;
 
 use super::effects::{EffectView, EffectsOf};
 use super::events::{EventView, EventsOf};

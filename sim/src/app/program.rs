@@ -5,9 +5,9 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use yakt::internal::raft::{LogEntry, Reply};
 use yakt::machine::{Applied, Proposal};
 use yakt::node::{Node, NodeOptions};
-use yakt::raft::{LogEntry, Reply};
 use yakt::remote::{ClientError, Following};
 use yakt::{App, Remote};
 

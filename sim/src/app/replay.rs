@@ -7,11 +7,13 @@ use std::collections::BTreeMap;
 
 use openraft::EntryPayload;
 use serde_json::Value;
+use yakt::internal::machine::Inspect;
+use yakt::internal::raft::observe::Step;
+use yakt::internal::raft::{EntryId, LogEntry, Reply};
 use yakt::machine::{
-    Applied, CLOCK_MAX_MICROS, IDEMPOTENCY_RETENTION, Inspect, Outcome, Proposal, Timestamp,
+    Applied, CLOCK_MAX_MICROS, IDEMPOTENCY_RETENTION, Outcome, Proposal, Timestamp,
 };
-use yakt::raft::observe::Step;
-use yakt::raft::{EntryId, LogEntry, NodeId, Reply};
+use yakt::node::NodeId;
 
 use super::answers::{self, Execution, Timeline};
 use super::effects::Deliveries;

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use serde_json::Value;
 use yakt::App;
-use yakt::codec::{DecodeError, encode_versioned};
-use yakt::machine::{Applied, Inspect, Proposal, Replicated, Timestamp};
+use yakt::internal::codec::encode_versioned;
+use yakt::internal::machine::Inspect;
+use yakt::machine::{Applied, DecodeError, Proposal, Replicated, Timestamp};
 
 use super::callers::{ANONYMOUS, WRITERS, id_of};
 use super::mistake::{Cause, Checked, Mistake, guarded};

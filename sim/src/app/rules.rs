@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use yakt::machine::{Applied, Inspect, Proposal, Timestamp};
+use yakt::internal::machine::Inspect;
+use yakt::machine::{Applied, Proposal, Timestamp};
 
 use super::mistake::{Cause, Checked, guarded};
 use super::replica::Shared;

@@ -10,7 +10,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use serde_json::Value;
-use yakt::machine::Inspect;
+use yakt::internal::machine::Inspect;
 
 use super::mistake::{Checked, Mistake, guarded};
 use crate::world::rng::SeededRng;

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use rand::RngExt;
 use serde_json::Value;
+use yakt::internal::raft::{LogEntry, Reply};
 use yakt::machine::COMMAND_BYTES_MAX;
-use yakt::node::NodeOptions;
-use yakt::raft::{LogEntry, NodeId, Reply};
+use yakt::node::{NodeId, NodeOptions};
 
 use super::answers::{PROPOSE, QUERY, STALE_QUERY};
 use super::clients::{Crowd, Player, operations};

@@ -6,7 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use yakt::raft::{EntryId, NodeId};
+use yakt::internal::raft::EntryId;
+use yakt::node::NodeId;
 
 /// A leader waits at least this long for its proposal, in nanoseconds.
 const PATIENCE_NANOS: u64 = 500_000_000;

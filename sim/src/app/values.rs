@@ -9,9 +9,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use yakt::App;
-use yakt::codec::{encode_versioned, encoded_len};
+use yakt::internal::codec::{encode_versioned, encoded_len};
+use yakt::internal::raft::{LogEntry, Reply};
 use yakt::machine::{Applied, Outcome, Proposal, Timestamp};
-use yakt::raft::{LogEntry, Reply};
 
 use super::mistake::{Cause, Checked, Mistake, guarded};
 use crate::check::linear::brief;

@@ -14,7 +14,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::Instant;
 
 use serde::de::DeserializeOwned;
-use yakt_sim::world::trace::fnv1a;
+use yakt_sim::internal::world::fnv1a;
 
 use super::catalogue::{PATCH, SCHEDULES, SWITCH};
 use super::results::{Sweep, Trial};

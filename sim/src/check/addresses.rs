@@ -7,18 +7,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::Membership;
-use yakt::raft::{NodeId, Peer};
+use yakt::internal::raft::Peer;
+use yakt::node::NodeId;
 
 use crate::check::exemptions::SOLE_VOTER;
 
 /// The Raft addresses at which peers have reached each node.
 #[derive(Clone, Debug, Default)]
-pub struct AddressCheck(BTreeMap<NodeId, BTreeSet<String>>);
+pub(crate) struct AddressCheck(BTreeMap<NodeId, BTreeSet<String>>);
 
 impl AddressCheck {
     /// Peers reach `node` at `addr` from now on. The node's former addresses stay allowed, because
     /// a membership that contains them may be committed late.
-    pub fn is_at(&mut self, node: NodeId, addr: &str) {
+    pub(crate) fn is_at(&mut self, node: NodeId, addr: &str) {
         self.0.entry(node).or_default().insert(addr.to_owned());
     }
 
@@ -29,7 +30,11 @@ impl AddressCheck {
     /// # Errors
     ///
     /// The member and the address that it never had.
-    pub fn applied(&self, node: NodeId, members: &Membership<NodeId, Peer>) -> Result<(), String> {
+    pub(crate) fn applied(
+        &self,
+        node: NodeId,
+        members: &Membership<NodeId, Peer>,
+    ) -> Result<(), String> {
         let voters: Vec<_> = members.voter_ids().collect();
         for (member, peer) in members.nodes() {
             let known = self.0.get(member);

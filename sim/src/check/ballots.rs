@@ -6,8 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use yakt::raft::observe::{Step, Stored};
-use yakt::raft::{Ballot, NodeId, Term};
+use yakt::internal::raft::Ballot;
+use yakt::internal::raft::observe::{Step, Stored};
+use yakt::node::{NodeId, Term};
 
 use super::raft::HISTORY;
 

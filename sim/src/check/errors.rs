@@ -11,7 +11,7 @@ use crate::record::exchanges::Exchange;
 /// # Errors
 ///
 /// The first answer with any other server error.
-pub fn check(exchanges: &[Exchange]) -> Result<(), Blame> {
+pub(crate) fn check(exchanges: &[Exchange]) -> Result<(), Blame> {
     let allowed = [StatusCode::SERVICE_UNAVAILABLE, StatusCode::GATEWAY_TIMEOUT];
     for (number, Exchange { addr, request, answer, .. }) in exchanges.iter().enumerate() {
         let Some(Ok(answer)) = answer else { continue };

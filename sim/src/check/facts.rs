@@ -6,8 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::EntryPayload;
-use yakt::raft::observe::{Step, Stored};
-use yakt::raft::{LogEntry, NodeId, Term};
+use yakt::internal::raft::LogEntry;
+use yakt::internal::raft::observe::{Step, Stored};
+use yakt::node::{NodeId, Term};
 
 /// The members of a cluster, and which of them vote.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,7 +22,7 @@ pub struct Members {
 impl Members {
     /// The members and voters of a membership entry in a log.
     #[must_use]
-    pub fn of(membership: &openraft::Membership<NodeId, yakt::raft::Peer>) -> Self {
+    pub fn of(membership: &openraft::Membership<NodeId, yakt::internal::raft::Peer>) -> Self {
         let votes = |id: &NodeId| membership.get_joint_config().iter().all(|set| set.contains(id));
         Self {
             nodes: membership.nodes().map(|(id, _)| *id).collect(),

@@ -3,9 +3,11 @@
 use std::any::Any;
 use std::fmt::Debug;
 
-use yakt::machine::{Inspect, Machine, Timestamp};
-use yakt::raft::observe::Step;
-use yakt::raft::{LogEntry, NodeId, Reply};
+use yakt::internal::machine::Inspect;
+use yakt::internal::raft::observe::Step;
+use yakt::internal::raft::{LogEntry, Reply};
+use yakt::machine::{Machine, Timestamp};
+use yakt::node::NodeId;
 
 use super::facts::Facts;
 use crate::record::Violation;
@@ -114,7 +116,7 @@ pub trait Judge: Any + Debug + Send {
 
 /// A judge that accepts everything.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Lenient;
+pub(crate) struct Lenient;
 
 impl Judge for Lenient {}
 

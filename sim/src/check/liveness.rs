@@ -7,7 +7,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use yakt::raft::{EntryId, NodeId};
+use yakt::internal::raft::EntryId;
+use yakt::node::NodeId;
 
 /// Longest time from the last fault until a healthy cluster has recovered. This time includes
 /// elections, pauses before nodes reconnect, and the transfer of a snapshot.
@@ -15,7 +16,7 @@ pub const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
 
 /// The status of a running node, as its users see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct View {
+pub(crate) struct View {
     /// Its id.
     pub id: NodeId,
     /// Whether it knows a leader and has applied all committed entries.
@@ -31,7 +32,7 @@ pub struct View {
 /// Returns `None` if `views` show a healthy cluster of exactly `members`, and otherwise the first
 /// problem. With `idle`, all nodes must also have applied the same entries.
 #[must_use]
-pub fn disorder(views: &[View], members: &BTreeSet<NodeId>, idle: bool) -> Option<String> {
+pub(crate) fn disorder(views: &[View], members: &BTreeSet<NodeId>, idle: bool) -> Option<String> {
     let running: BTreeSet<NodeId> = views.iter().map(|view| view.id).collect();
     if let Some(missing) = members.difference(&running).next() {
         return Some(format!("node {missing} does not run"));
@@ -63,7 +64,7 @@ pub fn disorder(views: &[View], members: &BTreeSet<NodeId>, idle: bool) -> Optio
 
 /// Whether too few `voters` remain for a majority after the nodes in `destroyed` lost their disks.
 #[must_use]
-pub fn is_unrecoverable(voters: &BTreeSet<NodeId>, destroyed: &BTreeSet<NodeId>) -> bool {
+pub(crate) fn is_unrecoverable(voters: &BTreeSet<NodeId>, destroyed: &BTreeSet<NodeId>) -> bool {
     let left = voters.difference(destroyed).count();
     !voters.is_empty() && 2 * left <= voters.len()
 }
@@ -71,7 +72,7 @@ pub fn is_unrecoverable(voters: &BTreeSet<NodeId>, destroyed: &BTreeSet<NodeId>)
 #[cfg(test)]
 mod tests {
     use openraft::vote::RaftLeaderId;
-    use yakt::raft::Leader;
+    use yakt::internal::raft::Leader;
 
     use super::*;
 

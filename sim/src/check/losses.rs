@@ -1,6 +1,7 @@
 //! The checkers when the faults have destroyed more data than Raft tolerates.
 
-use yakt::raft::{EntryId, NodeId};
+use yakt::internal::raft::EntryId;
+use yakt::node::NodeId;
 use yakt::recovery::Summary;
 
 use super::Watch;
@@ -52,8 +53,8 @@ impl Watch {
 #[cfg(test)]
 mod tests {
     use hyper::StatusCode;
-    use yakt::raft::Ballot;
-    use yakt::raft::observe::{Recovered, Step, Stored};
+    use yakt::internal::raft::Ballot;
+    use yakt::internal::raft::observe::{Recovered, Step, Stored};
 
     use super::*;
     use crate::check::exemptions::LOST_VOTE;

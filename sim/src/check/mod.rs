@@ -28,11 +28,11 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use openraft::{EntryPayload, Membership};
-use yakt::machine::Inspect;
-use yakt::node::ClusterStatus;
-use yakt::raft::observe::{Observer, Step};
-use yakt::raft::{EntryId, LogEntry, NodeId, Peer, Reply, Term};
-use yakt::sync::Mutex;
+use yakt::internal::machine::Inspect;
+use yakt::internal::raft::observe::{Observer, Step};
+use yakt::internal::raft::{EntryId, LogEntry, Peer, Reply};
+use yakt::internal::sync::Mutex;
+use yakt::node::{ClusterStatus, NodeId, Term};
 
 use self::addresses::AddressCheck;
 use self::ballots::BallotCheck;
@@ -55,26 +55,26 @@ use crate::record::recorder::Recorder;
 use crate::record::steps::{StepKind, Steps};
 use crate::world::trace::Trace;
 
-pub mod addresses;
+pub(crate) mod addresses;
 pub(crate) mod backups;
 mod ballots;
 mod doubts;
-pub mod errors;
+pub(crate) mod errors;
 pub(crate) mod exemptions;
-pub mod facts;
-pub mod judge;
-pub mod linear;
-pub mod liveness;
+pub(crate) mod facts;
+pub(crate) mod judge;
+pub(crate) mod linear;
+pub(crate) mod liveness;
 mod losses;
 pub(crate) mod members;
-pub mod operators;
+pub(crate) mod operators;
 mod proofs;
-pub mod raft;
+pub(crate) mod raft;
 mod removals;
-pub mod reports;
-pub mod spin;
-pub mod state;
-pub mod unsent;
+pub(crate) mod reports;
+pub(crate) mod spin;
+pub(crate) mod state;
+pub(crate) mod unsent;
 pub(crate) mod upgrades;
 
 /// The checkers of a run, for all nodes. Clones share their state.
@@ -299,7 +299,7 @@ impl Watch {
         if let Step::Stored(changes) = step
             && changes
                 .iter()
-                .any(|change| matches!(change, yakt::raft::observe::Stored::Snapshot(_)))
+                .any(|change| matches!(change, yakt::internal::raft::observe::Stored::Snapshot(_)))
         {
             seen.busy.entry(node).or_default().building = false;
         }
@@ -309,7 +309,7 @@ impl Watch {
         seen.judge_members(|members| members.observe(nanos(), node, step));
     }
 
-    fn note_applied(&self, payload: &yakt::raft::Payload) {
+    fn note_applied(&self, payload: &yakt::internal::raft::Payload) {
         if let EntryPayload::Membership(membership) = payload {
             let joint = membership.get_joint_config().len() > 1;
             self.coverage.reach(Site::MembershipChange, joint);
@@ -723,7 +723,7 @@ mod tests {
 
         let watch = self::watch();
         (watch.observer(2).0)(Step::VoteAnswered {
-            vote: yakt::raft::Ballot::new(4, 1),
+            vote: yakt::internal::raft::Ballot::new(4, 1),
             granted: true,
             pre: false,
         });

@@ -13,7 +13,7 @@
 //! earlier. It may therefore accept a wrong answer, but it never rejects a correct one.
 
 use hyper::{Method, StatusCode};
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::facts::Facts;
 use crate::check::exemptions::RESTARTED_SNAPSHOT;
@@ -24,7 +24,7 @@ use crate::record::request::NoAnswer;
 
 /// Tolerance for recorded times. Simultaneous events are recorded one nanosecond apart to keep
 /// their order, so a recorded time may be slightly later than the real one.
-pub const SLACK_NANOS: u64 = 1_000_000;
+pub(crate) const SLACK_NANOS: u64 = 1_000_000;
 
 /// The node that `exchange` asks to remove.
 pub(super) fn removed_by(exchange: &Exchange) -> Option<NodeId> {
@@ -122,7 +122,7 @@ fn judge_refusals(exchanges: &[Exchange], facts: &Facts) -> Result<(), Blame> {
 /// # Errors
 ///
 /// The first false answer.
-pub fn check(exchanges: &[Exchange], facts: &Facts) -> Result<(), Blame> {
+pub(crate) fn check(exchanges: &[Exchange], facts: &Facts) -> Result<(), Blame> {
     for (number, exchange) in exchanges.iter().enumerate() {
         if exchange.request.refusal.is_none() {
             judge(exchange, facts).map_err(|what| (number, what))?;

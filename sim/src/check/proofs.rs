@@ -9,8 +9,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use yakt::raft::NodeId;
-use yakt::raft::observe::{Message, Step};
+use yakt::internal::raft::observe::{Message, Step};
+use yakt::node::NodeId;
 
 use super::{Seen, nanos};
 

@@ -7,7 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::EntryPayload;
-use yakt::raft::{EntryId, LogEntry, NodeId};
+use yakt::internal::raft::{EntryId, LogEntry};
+use yakt::node::NodeId;
 
 use super::operators::{removed_by, span};
 use crate::record::Blame;

@@ -7,8 +7,8 @@
 use hyper::{Method, StatusCode};
 use openraft::Membership;
 use serde_json::Value;
-use yakt::node::ClusterStatus;
-use yakt::raft::{NodeId, Peer};
+use yakt::internal::raft::Peer;
+use yakt::node::{ClusterStatus, NodeId};
 
 use super::facts::{Facts, Members};
 use super::operators::SLACK_NANOS;
@@ -54,7 +54,7 @@ fn judge_cluster(status: &Value, until: u64, facts: &Facts) -> Result<(), String
 /// # Errors
 ///
 /// A description with both memberships, if they differ.
-pub fn check_members(
+pub(crate) fn check_members(
     status: &ClusterStatus,
     membership: &Membership<NodeId, Peer>,
 ) -> Result<(), String> {
@@ -78,7 +78,7 @@ pub fn check_members(
 /// # Errors
 ///
 /// The first false answer.
-pub fn check(exchanges: &[Exchange], facts: &Facts) -> Result<(), Blame> {
+pub(crate) fn check(exchanges: &[Exchange], facts: &Facts) -> Result<(), Blame> {
     for (number, exchange) in exchanges.iter().enumerate() {
         let (Some(Ok(answer)), Some(ended)) = (&exchange.answer, exchange.ended) else { continue };
         let is_valid_get =

@@ -20,19 +20,19 @@ use std::fmt::{self, Write};
 use std::time::Duration;
 
 use xxhash_rust::xxh3::Xxh3;
-use yakt::raft::config::RECONNECT_PAUSE;
-use yakt::raft::observe::Message;
-use yakt::raft::{NodeId, Term};
+use yakt::internal::raft::config::RECONNECT_PAUSE;
+use yakt::internal::raft::observe::Message;
+use yakt::node::{NodeId, Term};
 
 use crate::record::exchanges::Exchanges;
 
 /// Maximum number of requests that a node sends to all its peers per second, beyond those that
 /// clients cause.
-pub const REQUESTS_MAX: u64 = 20_000;
+pub(crate) const REQUESTS_MAX: u64 = 20_000;
 
 /// Maximum number of times per second that a node sends the same append to one peer. A different
 /// append to this peer resets the count.
-pub const RESENT_MAX: u64 = 30;
+pub(crate) const RESENT_MAX: u64 = 30;
 
 /// Largest number of peers of a node. Simulated clusters have at most nine nodes.
 const PEERS_MAX: u64 = 8;
@@ -43,12 +43,12 @@ const REQUESTS_PER_CLIENT: u64 = 2 * PEERS_MAX;
 /// Maximum number of connections that a node tries to open per second. A node has three channels to
 /// each peer, and each channel makes up to 20 attempts. The rest of the limit is for nodes that
 /// join or search for another node.
-pub const CONNECTS_MAX: u64 = 3 * PEERS_MAX * 20 + 60;
+pub(crate) const CONNECTS_MAX: u64 = 3 * PEERS_MAX * 20 + 60;
 
 const _: () = assert!(1_000 / RECONNECT_PAUSE.as_millis() <= 20);
 
 /// Maximum number of log lines that a node writes per second.
-pub const LINES_MAX: u64 = 40;
+pub(crate) const LINES_MAX: u64 = 40;
 
 /// The audit log has a line for each change by a Kafka client, and for each refused item. The requests
 /// of all simulated tools have fewer items than this at the same time.
@@ -63,7 +63,7 @@ const REQUEST_SECONDS: u64 = 4;
 
 /// The actions that are counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Act {
+pub(crate) enum Act {
     /// A request to a peer.
     Request,
     /// A connection.
@@ -125,7 +125,7 @@ struct Reign {
 
 /// Counts the actions of nodes.
 #[derive(Debug, Default)]
-pub struct SpinCheck {
+pub(crate) struct SpinCheck {
     acts: BTreeMap<(NodeId, Act), Window>,
     appends: BTreeMap<(NodeId, NodeId), Last>,
     /// The audit lines that each node may still write for the requests of Kafka's clients.
@@ -191,7 +191,13 @@ impl SpinCheck {
     /// # Errors
     ///
     /// If the node exceeds the limit of this second.
-    pub fn act(&mut self, node: NodeId, act: Act, now: Duration, count: u64) -> Result<(), String> {
+    pub(crate) fn act(
+        &mut self,
+        node: NodeId,
+        act: Act,
+        now: Duration,
+        count: u64,
+    ) -> Result<(), String> {
         let sum = self.acts.entry((node, act)).or_default().add(now, count);
         if sum <= act.limit() {
             return Ok(());
@@ -211,7 +217,7 @@ impl SpinCheck {
     /// # Errors
     ///
     /// If the node sends too many requests, or the same append too often.
-    pub fn sent(
+    pub(crate) fn sent(
         &mut self,
         node: NodeId,
         message: Message<'_>,

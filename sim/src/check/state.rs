@@ -10,9 +10,11 @@
 
 use std::collections::BTreeMap;
 
-use yakt::codec;
-use yakt::machine::{Inspect, Timestamp};
-use yakt::raft::{EntryId, NodeId, Reply};
+use yakt::internal::codec;
+use yakt::internal::machine::Inspect;
+use yakt::internal::raft::{EntryId, Reply};
+use yakt::machine::Timestamp;
+use yakt::node::NodeId;
 
 use crate::check::exemptions::LARGE_STATE;
 use crate::check::judge::Judge;
@@ -25,7 +27,7 @@ const OBJECTS_EVERY_INDEX: usize = 128;
 /// The states of all nodes. For each index, `answers`, `digests` and `changes` store the first node
 /// that reported a hash, and that hash.
 #[derive(Clone, Debug, Default)]
-pub struct StateCheck {
+pub(crate) struct StateCheck {
     answers: BTreeMap<u64, (NodeId, u64)>,
     digests: BTreeMap<u64, (NodeId, u64)>,
     /// Hashes of the changes that each entry made.
@@ -39,8 +41,8 @@ type Checked = Result<(), String>;
 
 impl StateCheck {
     /// The number of digests that were compared with the digest of another node.
-    #[must_use]
-    pub fn compared(&self) -> u64 {
+    #[cfg(test)]
+    fn compared(&self) -> u64 {
         self.compared
     }
 
@@ -61,7 +63,7 @@ impl StateCheck {
     /// # Errors
     ///
     /// The difference between two nodes, or the broken rule.
-    pub fn applied(
+    pub(crate) fn applied(
         &mut self,
         node: NodeId,
         id: EntryId,
@@ -116,7 +118,7 @@ impl StateCheck {
     /// # Errors
     ///
     /// The two nodes with different states, or the invariant that this state breaks.
-    pub fn compare(
+    pub(crate) fn compare(
         &mut self,
         node: NodeId,
         index: u64,
@@ -182,7 +184,7 @@ mod tests {
     }
 
     fn id(index: u64) -> EntryId {
-        let leader_id = yakt::raft::Leader { term: 1, voted_for: 1 }.to_committed();
+        let leader_id = yakt::internal::raft::Leader { term: 1, voted_for: 1 }.to_committed();
         EntryId { leader_id, index }
     }
 

@@ -21,7 +21,7 @@ use crate::record::hosts::node_of;
 /// # Errors
 ///
 /// The first write that was answered "outcome unknown" although no leader can have received it.
-pub fn check(exchanges: &[Exchange], facts: &Facts) -> Result<(), Blame> {
+pub(crate) fn check(exchanges: &[Exchange], facts: &Facts) -> Result<(), Blame> {
     for (number, exchange) in exchanges.iter().enumerate() {
         let Some(Ok(answer)) = &exchange.answer else { continue };
         // The module `operators` checks the requests of operators.

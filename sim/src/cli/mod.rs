@@ -29,13 +29,13 @@ use crate::record::hosts::NODES_MAX;
 use crate::runner::{HANG_LIMIT, Kind, Piece, Runner};
 
 mod list;
-pub mod output;
+pub(crate) mod output;
 mod progress;
 mod run;
 pub(crate) mod shrink;
 mod summary;
 mod sweep;
-pub mod text;
+pub(crate) mod text;
 
 /// The sweep had no failure, but a rare event that was expected within this many seeds never
 /// happened.

@@ -10,7 +10,7 @@ use std::io::{self, ErrorKind, Write};
 use serde::Serialize;
 
 /// Prints `text` without a line break.
-pub fn print(text: impl Display) -> io::Result<()> {
+pub(crate) fn print(text: impl Display) -> io::Result<()> {
     print_to(&mut io::stdout().lock(), text)
 }
 

@@ -13,7 +13,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Formats `duration` with the precision that a reader needs.
-pub fn rough(duration: Duration) -> String {
+pub(crate) fn rough(duration: Duration) -> String {
     let printer = SpanPrinter::new();
     match duration.as_secs() {
         0..60 => {
@@ -25,7 +25,7 @@ pub fn rough(duration: Duration) -> String {
 }
 
 /// Formats `number` with commas between groups of three digits.
-pub fn grouped(number: u64) -> String {
+pub(crate) fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
     for (place, digit) in digits.chars().enumerate() {
@@ -38,7 +38,7 @@ pub fn grouped(number: u64) -> String {
 }
 
 /// `text` with `indent` before every line.
-pub fn indented(text: &str, indent: &str) -> String {
+pub(crate) fn indented(text: &str, indent: &str) -> String {
     text.lines().flat_map(|line| [indent, line, "\n"]).collect()
 }
 

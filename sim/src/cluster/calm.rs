@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::Cluster;
 use crate::record::hosts::host;

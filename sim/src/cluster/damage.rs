@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use yakt::env::rt;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::Cluster;
 use crate::record::coverage::Site;

@@ -13,10 +13,9 @@ use std::sync::Arc;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use yakt::env::rt;
-use yakt::node::{NodeOptions, RunError};
-use yakt::raft::NodeId;
-use yakt::raft::observe::{Observer, Step};
-use yakt::sync::Mutex;
+use yakt::internal::raft::observe::{Observer, Step};
+use yakt::internal::sync::Mutex;
+use yakt::node::{NodeId, NodeOptions, RunError};
 
 use super::Cluster;
 use crate::record::Violation;
@@ -43,7 +42,7 @@ type Ended = Arc<Mutex<Option<End>>>;
 
 /// The host of a copy of node `id`'s directory.
 #[must_use]
-pub fn copy_host(id: NodeId) -> String {
+pub(crate) fn copy_host(id: NodeId) -> String {
     format!("copy{id}")
 }
 

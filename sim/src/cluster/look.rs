@@ -7,8 +7,9 @@ use std::time::Duration;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use yakt::env::rt;
-use yakt::machine::Inspect;
-use yakt::raft::{EntryId, NodeId};
+use yakt::internal::machine::Inspect;
+use yakt::internal::raft::EntryId;
+use yakt::node::NodeId;
 
 use super::{Cluster, POLL_INTERVAL};
 use crate::check::liveness::{View, disorder};

@@ -17,10 +17,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use yakt::node::NodeOptions;
-use yakt::raft::NodeId;
-use yakt::raft::config::RaftOptions;
-use yakt::sync::Mutex;
+use yakt::internal::raft::config::RaftOptions;
+use yakt::internal::sync::Mutex;
+use yakt::node::{NodeId, NodeOptions};
 
 use crate::check::Watch;
 use crate::cluster::service::{Server, Service};
@@ -37,9 +36,9 @@ mod process;
 mod programs;
 mod rescue;
 pub(crate) mod restore;
-pub mod service;
+pub(crate) mod service;
 
-pub use identity::{Copy, copy_host};
+pub(crate) use identity::{Copy, copy_host};
 
 /// Polling interval of the functions that wait for a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

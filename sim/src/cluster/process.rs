@@ -6,9 +6,7 @@ use std::time::Duration;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use yakt::env::{Env, rt};
-use yakt::node::{NodeOptions, RunError};
-use yakt::raft::NodeId;
-use yakt::raft::storage::OpenError;
+use yakt::node::{NodeId, NodeOptions, OpenError, RunError};
 
 use super::{Cluster, POLL_INTERVAL, Process};
 use crate::check::exemptions::{BREACH, FAULTY_HOST, LATE_STOP, SECOND_DIRECTORY};

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use yakt::machine::Version;
-use yakt::node::{NodeOptions, RunError};
-use yakt::raft::NodeId;
+use yakt::node::{NodeId, NodeOptions, RunError};
 
 use super::Cluster;
 use super::service::Server;
@@ -110,5 +109,5 @@ impl Cluster {
 
 /// Whether a program has stopped because it does not support the active version.
 pub(super) fn is_outdated(result: &Result<(), RunError>) -> bool {
-    matches!(result, Err(RunError::Incompatible(yakt::raft::Incompatible::Version(_))))
+    matches!(result, Err(RunError::Incompatible(yakt::node::Incompatible::Version(_))))
 }

@@ -6,7 +6,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use yakt::raft::{EntryId, NodeId};
+use yakt::internal::raft::EntryId;
+use yakt::node::NodeId;
 use yakt::recovery::Survivor;
 
 use super::Cluster;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde_json::Value;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::Cluster;
 use super::service::Pinned;

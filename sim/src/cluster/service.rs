@@ -11,9 +11,10 @@ use openraft::RaftMetrics;
 use openraft::metrics::RaftServerMetrics;
 use openraft::type_config::alias::WatchReceiverOf;
 use serde_json::Value;
-use yakt::machine::{Inspect, Machine};
-use yakt::node::{ClusterStatus, Node, NodeOptions, RunError};
-use yakt::raft::{EntryId, LogEntry, Membership, NodeId, Reply, TypeConfig};
+use yakt::internal::machine::Inspect;
+use yakt::internal::raft::{EntryId, LogEntry, Membership, Reply, TypeConfig};
+use yakt::machine::Machine;
+use yakt::node::{ClusterStatus, Node, NodeId, NodeOptions, RunError};
 
 use crate::check::judge::Judge;
 use crate::check::liveness::RECOVERY_LIMIT;
@@ -23,7 +24,7 @@ use crate::world::env::SimEnv;
 use crate::world::net::SimListener;
 
 /// A boxed future, for the async methods of trait objects.
-pub type Pinned<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub(crate) type Pinned<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A replicated service.
 pub trait Service: Sync {
@@ -106,10 +107,11 @@ pub trait Service: Sync {
 }
 
 /// openraft's metrics of a node.
-pub type Metrics = WatchReceiverOf<TypeConfig<SimEnv>, RaftMetrics<TypeConfig<SimEnv>>>;
+pub(crate) type Metrics = WatchReceiverOf<TypeConfig<SimEnv>, RaftMetrics<TypeConfig<SimEnv>>>;
 
 /// openraft's metrics of a node, without those about its log.
-pub type ServerMetrics = WatchReceiverOf<TypeConfig<SimEnv>, RaftServerMetrics<TypeConfig<SimEnv>>>;
+pub(crate) type ServerMetrics =
+    WatchReceiverOf<TypeConfig<SimEnv>, RaftServerMetrics<TypeConfig<SimEnv>>>;
 
 /// The state of a node at one log index.
 pub struct Applied {
@@ -152,10 +154,10 @@ pub trait Server: Send + Sync {
 }
 
 /// A function that makes the routes of a node.
-pub type Routes<M> = Arc<dyn Fn(Node<SimEnv, M>) -> axum::Router + Send + Sync>;
+pub(crate) type Routes<M> = Arc<dyn Fn(Node<SimEnv, M>) -> axum::Router + Send + Sync>;
 
 /// A node of machine `M` with its routes.
-pub struct Hosted<M: Machine> {
+pub(crate) struct Hosted<M: Machine> {
     /// The node.
     pub node: Node<SimEnv, M>,
     /// Its routes.

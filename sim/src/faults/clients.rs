@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use madsim::task::JoinHandle;
 use yakt::env::rt;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::stage::Stage;
 use crate::check::members::Order;

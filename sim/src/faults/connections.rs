@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use yakt::env::rt;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::Cut;
 use super::cut::links;

@@ -1,6 +1,6 @@
 //! The links that each kind of cut breaks.
 
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::Cut;
 

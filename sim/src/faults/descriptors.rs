@@ -4,7 +4,7 @@
 //! not stop. A bug once broke this rule: idle connections used up the descriptors of three of five
 //! nodes. These nodes could not open their next log file, and stopped.
 
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::stage::Stage;
 use crate::record::coverage::Site;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use yakt::env::rt;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::stage::Stage;
 use super::{Fault, Planned, Step, Target};

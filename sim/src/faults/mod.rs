@@ -23,7 +23,7 @@
 
 use serde::de::{Error, IgnoredAny};
 use serde::{Deserialize, Serialize};
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use crate::load::operation::{Operation, is_zero};
 use crate::record::hosts::NODES;
@@ -35,7 +35,7 @@ mod connections;
 mod cut;
 mod descriptors;
 mod disks;
-pub mod draw;
+pub(crate) mod draw;
 mod identity;
 mod inject;
 mod links;
@@ -45,12 +45,12 @@ mod operator;
 mod processes;
 mod relapse;
 mod sequence;
-pub mod shrink;
-pub mod stage;
+pub(crate) mod shrink;
+pub(crate) mod stage;
 mod steps;
 
 pub(crate) use links::black_hole_limit;
-pub use steps::{Replacement, Step};
+pub(crate) use steps::{Replacement, Step};
 
 /// The refusal of a file with a second list of faults.
 const SECOND_LIST: &str = r#"the key `later_faults` is not supported. Append its items to `faults`, and write "restore-backup" for "restore". With jq 1.7 or later:
@@ -119,17 +119,17 @@ pub struct Settings {
     pub nodes: NodeId,
     /// Length of the fault phase, from the moment when the cluster is formed.
     pub duration_millis: u64,
-    /// [`yakt::raft::config::RaftOptions::heartbeat_interval`]. Election timeouts keep their ratio
+    /// [`yakt::internal::raft::config::RaftOptions::heartbeat_interval`]. Election timeouts keep their ratio
     /// to it.
     pub heartbeat_millis: u64,
-    /// [`yakt::raft::config::RaftOptions::snapshot_entries`]
+    /// [`yakt::internal::raft::config::RaftOptions::snapshot_entries`]
     pub snapshot_entries: u64,
-    /// [`yakt::raft::config::RaftOptions::log_entries_kept`]
+    /// [`yakt::internal::raft::config::RaftOptions::log_entries_kept`]
     pub log_entries_kept: u64,
-    /// [`yakt::raft::config::RaftOptions::log_segment_bytes`]
+    /// [`yakt::internal::raft::config::RaftOptions::log_segment_bytes`]
     #[serde(default = "log_segment_bytes")]
     pub log_segment_bytes: u64,
-    /// [`yakt::raft::config::RaftOptions::snapshot_chunk_bytes`]
+    /// [`yakt::internal::raft::config::RaftOptions::snapshot_chunk_bytes`]
     pub snapshot_chunk_bytes: usize,
     /// Smallest and largest one-way latency of links.
     pub latency_micros: (u64, u64),

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use yakt::env::rt;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::Target;
 use super::stage::Stage;

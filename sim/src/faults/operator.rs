@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use hyper::Method;
 use yakt::env::rt;
-use yakt::raft::NodeId;
-use yakt::sync::Mutex;
+use yakt::internal::sync::Mutex;
+use yakt::node::NodeId;
 
 use super::{Fault, Planned, Target};
 use crate::check::backups::BACKUP_PATH;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use yakt::env::rt;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::stage::Stage;
 use crate::record::coverage::Site;

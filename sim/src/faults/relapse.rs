@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use yakt::env::rt;
+use yakt::internal::node::CLOCK_LEAD_MAX;
 use yakt::machine::CLOCK_MAX_MICROS;
-use yakt::node::CLOCK_LEAD_MAX;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::Target;
 use super::stage::{Stage, jump};

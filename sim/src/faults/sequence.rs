@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use yakt::env::rt;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::Fault;
 use super::stage::{Sequence, Stage};

@@ -4,7 +4,7 @@
 use super::{Fault, Schedule, Settings, Step};
 
 /// Runs smaller schedules.
-pub trait Trial {
+pub(crate) trait Trial {
     /// Whether `schedule` fails in the same way as the original schedule.
     fn fails(&mut self, schedule: &Schedule) -> bool;
 
@@ -13,7 +13,7 @@ pub trait Trial {
 }
 
 /// Returns the smallest schedule found that still fails in the same way.
-pub fn shrink(schedule: &Schedule, trial: &mut impl Trial) -> Schedule {
+pub(crate) fn shrink(schedule: &Schedule, trial: &mut impl Trial) -> Schedule {
     let mut best = schedule.clone();
     loop {
         let before = size(&best);
@@ -35,7 +35,7 @@ pub fn shrink(schedule: &Schedule, trial: &mut impl Trial) -> Schedule {
 
 /// The size of a schedule: its faults and steps, its operations, and its duration in milliseconds.
 #[must_use]
-pub fn size(schedule: &Schedule) -> (usize, usize, u64) {
+pub(crate) fn size(schedule: &Schedule) -> (usize, usize, u64) {
     let operations = schedule.clients.iter().map(Vec::len).sum();
     let faults = schedule.faults.iter().map(|planned| match &planned.fault {
         Fault::Steps(steps) => steps.len().max(1),

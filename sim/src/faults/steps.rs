@@ -2,14 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::Fault;
 
 /// One of several steps. Durations are in milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[expect(missing_docs, reason = "the names of the fields explain them")]
 pub enum Step {
     /// A pause.
     Wait(u64),

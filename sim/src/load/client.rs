@@ -13,7 +13,8 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use yakt::env::rt;
-use yakt::transport::{TlsOptions, Transport};
+use yakt::internal::transport::Transport;
+use yakt::transport::TlsOptions;
 
 use crate::check::backups::{BACKUP_PATH, summarize};
 use crate::record::exchanges::Exchanges;
@@ -22,11 +23,11 @@ use crate::world::env::SimEnv;
 
 /// Longest time to wait for an answer. A server must answer sooner, so a client gives up only if
 /// the connection is lost or the server hangs.
-pub const PATIENCE: Duration = Duration::from_secs(6);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(6);
 
 /// Longest time to wait for a connection. A host without power never answers. With [`PATIENCE`] as
 /// the limit, a client would spend the whole run on such a host.
-pub const CONNECT_PATIENCE: Duration = Duration::from_secs(1);
+pub(crate) const CONNECT_PATIENCE: Duration = Duration::from_secs(1);
 
 /// One client.
 pub struct Client {

@@ -9,7 +9,7 @@
 //!
 //! The service under test generates the plans and executes their operations (see [`Clients`]).
 
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use self::client::Client;
 use self::operation::Operation;
@@ -20,10 +20,10 @@ use crate::record::coverage::Site;
 use crate::record::exchanges::Exchange;
 use crate::world::rng::SeededRng;
 
-pub mod client;
-pub mod operation;
+pub(crate) mod client;
+pub(crate) mod operation;
 pub(crate) mod plans;
-pub mod workload;
+pub(crate) mod workload;
 
 /// The clients of a service.
 pub trait Clients: Sync {
@@ -85,11 +85,11 @@ pub trait Clients: Sync {
 
 /// Roughly how many operations the clients send in total, if they send in bursts (see
 /// [`Demand::rushes`]).
-pub const RUSH_OPERATIONS: usize = 1_600;
+pub(crate) const RUSH_OPERATIONS: usize = 1_600;
 
 /// The length of a client's plan in a steady mix. At one operation in 30 ms, the plan lasts two
 /// minutes, which is longer than any scripted scenario.
-pub const STEADY_OPERATIONS: usize = 4_000;
+pub(crate) const STEADY_OPERATIONS: usize = 4_000;
 
 /// The amount of work for the clients of a run. Times are in milliseconds.
 #[derive(Clone, Copy, Debug)]

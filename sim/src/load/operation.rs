@@ -3,10 +3,10 @@
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 /// This node id stands for the node that leads when the operation is sent.
-pub const LEADER: NodeId = 0;
+pub(crate) const LEADER: NodeId = 0;
 
 /// Begins a line of the trace with the requests of a drawn operation: see [`store`].
 pub(crate) const STORED: &str = "requests ";

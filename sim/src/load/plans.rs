@@ -1,7 +1,7 @@
 //! Generates the number of clients, and the times and nodes of their operations.
 
 use rand::RngExt;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::operation::{LEADER, Operation};
 use super::{Demand, RUSH_OPERATIONS, STEADY_OPERATIONS};

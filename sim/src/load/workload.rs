@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use yakt::env::rt;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::Clients;
 use super::client::Client;

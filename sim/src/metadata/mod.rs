@@ -3,8 +3,8 @@
 //! A scenario is a list of actors. One `system` plays them, and one [judge](check) runs every checker,
 //! unless the table in `exemptions` has a reason against it.
 
+use yakt::internal::metadata::State;
 use yakt::machine::Replicated;
-use yakt::metadata::State;
 
 use self::actor::Actor;
 use crate::record::exemptions::Exemption;
@@ -17,10 +17,10 @@ use crate::record::hosts::NODES;
 use crate::world::env::SimEnv;
 
 mod actor;
-pub mod check;
-pub mod contract;
+pub(crate) mod check;
+pub(crate) mod contract;
 mod exemptions;
-pub mod fleet;
+pub(crate) mod fleet;
 mod jobs;
 mod kafka;
 #[allow(dead_code, reason = "the property test and the fuzz target use the rest")]
@@ -34,10 +34,10 @@ mod stored;
 mod system;
 mod ten_minutes;
 mod watchers;
-pub mod workload;
+pub(crate) mod workload;
 
 /// The state that the nodes replicate.
-pub type Metadata = Replicated<State>;
+pub(crate) type Metadata = Replicated<State>;
 
 /// Creates the HTTP routes of a node.
 pub type Routes = service::Routes<State>;
@@ -128,10 +128,10 @@ const DRAWN: [Scenario; 10] = [
 ];
 
 /// The routes of the metadata's API. The unit tests do not compile them.
-pub(crate) fn router(node: yakt::kraft::service::Node<SimEnv>) -> axum::Router {
+pub(crate) fn router(node: yakt::internal::kraft::Node<SimEnv>) -> axum::Router {
     cfg_select! {
         test => axum::Router::new().with_state(node),
-        _ => yakt::kraft::http::router(node),
+        _ => yakt::internal::kraft::router(node),
     }
 }
 

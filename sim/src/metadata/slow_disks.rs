@@ -1,7 +1,7 @@
 //! A cluster with default timeouts lives on slow disks: it forms, keeps its leader through writes
 //! and purges, answers every request, and replaces leaders that die or stop.
 
-use yakt::raft::config::RaftOptions;
+use yakt::internal::raft::config::RaftOptions;
 
 use crate::play::run::Run;
 use crate::record::Violation;

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use yakt::metadata::State;
+use yakt::internal::metadata::State;
 
 use super::retries;
 use crate::check::judge::machine;

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::machine::{Inspect, Timestamp, Version};
-use yakt::metadata::{KafkaChange, State};
-use yakt::node::NodeOptions;
-use yakt::raft::{LogEntry, NodeId, Payload, Reply};
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::machine::Inspect;
+use yakt::internal::metadata::{KafkaChange, State};
+use yakt::internal::raft::{LogEntry, Payload, Reply};
+use yakt::machine::{Timestamp, Version};
+use yakt::node::{NodeId, NodeOptions};
 
 use super::actor::Actor;
 use super::check::MetadataJudge;
@@ -179,7 +180,8 @@ impl Service for MetadataService {
         // All records written by one command carry that command's timestamp.
         let before = Timestamp::from_micros(state.last_stamp().micros().saturating_sub(1));
         let batches = state.batches_from(state.offset_after(before));
-        let records = batches.into_iter().flatten().flat_map(yakt::metadata::Batch::into_records);
+        let records =
+            batches.into_iter().flatten().flat_map(yakt::internal::metadata::Batch::into_records);
         records.map(|record| json!(record)).collect()
     }
 

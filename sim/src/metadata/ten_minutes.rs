@@ -8,8 +8,8 @@ use std::time::Duration;
 use rand::RngExt;
 use serde_json::{Value, json};
 use yakt::env::rt;
+use yakt::internal::raft::config::RaftOptions;
 use yakt::machine::Timestamp;
-use yakt::raft::config::RaftOptions;
 
 use crate::cluster::Cluster;
 use crate::load::client::Client;

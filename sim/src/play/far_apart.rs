@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use rand::RngExt;
-use yakt::raft::config::{HEARTBEAT_INTERVAL_LIMIT, HEARTBEAT_INTERVAL_MAX, RaftOptions};
+use yakt::internal::raft::config::{HEARTBEAT_INTERVAL_LIMIT, HEARTBEAT_INTERVAL_MAX, RaftOptions};
 
 use super::run::Run;
 use crate::record::Violation;

@@ -33,8 +33,8 @@ mod growth;
 mod leader_kills;
 mod nameless;
 mod partitions;
-pub mod run;
-pub mod scenario;
+pub(crate) mod run;
+pub(crate) mod scenario;
 mod snapshot_catch_up;
 mod total_crash;
 
@@ -187,7 +187,12 @@ pub fn play(system: Sut, script: Script, wants: Wants) -> Played {
 /// Runs `script` on `system` with this recorder. The caller can read the recorder even after a
 /// panic.
 #[must_use]
-pub fn play_recorded(system: Sut, script: Script, trace_lines: bool, recorder: Recorder) -> Played {
+pub(crate) fn play_recorded(
+    system: Sut,
+    script: Script,
+    trace_lines: bool,
+    recorder: Recorder,
+) -> Played {
     let schedule = script.schedule();
     let (_, seed) = script.name();
     let table = scenario::exemptions_of(system);

@@ -55,7 +55,7 @@ pub(crate) fn exemptions_of(system: Sut) -> Vec<Exemption> {
 
 /// The command that runs `seed` of the scenario `name` again.
 #[must_use]
-pub fn run_command(system: Sut, name: &str, seed: u64) -> String {
+pub(crate) fn run_command(system: Sut, name: &str, seed: u64) -> String {
     format!("{} run --scenario {name} --seed {seed}", system.command())
 }
 

@@ -1,7 +1,7 @@
 //! A node is down until the others have purged the entries that it lacks.
 
 use yakt::env::rt;
-use yakt::raft::config::RaftOptions;
+use yakt::internal::raft::config::RaftOptions;
 
 use super::run::Run;
 use crate::record::Violation;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
 
 use serde::{Deserialize, Serialize};
-use yakt::sync::Mutex;
+use yakt::internal::sync::Mutex;
 
 pub use super::sites::Site;
 
@@ -41,7 +41,7 @@ struct Counts {
     /// The number of runs that reached each *point* of the service's API, such as an operation or
     /// an error code. See [`Clients::points`](crate::load::Clients::points).
     points: BTreeMap<String, u64>,
-    /// Sites that the code under test declares ([`yakt::probe`]), by name.
+    /// Sites that the code under test declares ([`yakt::internal::probe`]), by name.
     declared: BTreeMap<String, Count>,
     /// For each exemption by name, the runs that used it (`reached`) and its uses (`fired`).
     exemptions: BTreeMap<String, Count>,
@@ -59,10 +59,10 @@ const DECLARED: &str = "declared: ";
 const EXEMPT: &str = "exempt: ";
 
 /// Every declared site should fire at least once within this number of seeds.
-pub const DECLARED_SEEDS: u64 = 100;
+pub(crate) const DECLARED_SEEDS: u64 = 100;
 
 /// The name prefix that marks a declared site as a fault point (`buggify!`).
-pub const FAULT_POINT: &str = "buggify: ";
+pub(crate) const FAULT_POINT: &str = "buggify: ";
 
 impl From<Coverage> for BTreeMap<String, Count> {
     fn from(coverage: Coverage) -> Self {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard};
 
 use hyper::StatusCode;
-use yakt::sync::Mutex;
+use yakt::internal::sync::Mutex;
 
 use crate::record::request::{Answer, NoAnswer, Request};
 
@@ -14,7 +14,7 @@ const WITHOUT_EFFECT: [StatusCode; 2] =
 
 /// Whether `status` is 408 or 429, which means that the request was never processed.
 #[must_use]
-pub fn is_without_effect(status: StatusCode) -> bool {
+pub(crate) fn is_without_effect(status: StatusCode) -> bool {
     WITHOUT_EFFECT.contains(&status)
 }
 

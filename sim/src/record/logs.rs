@@ -5,8 +5,9 @@
 //! the node received them at that time.
 
 use openraft::Membership;
-use yakt::raft::observe::{Recovered, Stored};
-use yakt::raft::{Ballot, EntryId, LogEntry, NodeId, Payload, Peer};
+use yakt::internal::raft::observe::{Recovered, Stored};
+use yakt::internal::raft::{Ballot, EntryId, LogEntry, Payload, Peer};
+use yakt::node::NodeId;
 
 use super::hosts::host;
 use super::recorder::Recorder;
@@ -110,8 +111,8 @@ fn describe(members: &Membership<NodeId, Peer>) -> String {
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
+    use yakt::internal::raft::observe::Step;
     use yakt::metadata::Uuid;
-    use yakt::raft::observe::Step;
 
     use super::*;
     use crate::record::recording::Recording;

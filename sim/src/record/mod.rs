@@ -20,17 +20,17 @@ use serde::{Deserialize, Serialize};
 
 use self::coverage::Coverage;
 
-pub mod coverage;
-pub mod exchanges;
-pub mod exemptions;
-pub mod hosts;
+pub(crate) mod coverage;
+pub(crate) mod exchanges;
+pub(crate) mod exemptions;
+pub(crate) mod hosts;
 mod logs;
 pub(crate) mod probes;
-pub mod recorder;
-pub mod recording;
-pub mod request;
+pub(crate) mod recorder;
+pub(crate) mod recording;
+pub(crate) mod request;
 pub(crate) mod sites;
-pub mod steps;
+pub(crate) mod steps;
 
 /// The beginning of the description of a check that gave up.
 pub(crate) const UNDECIDED: &str = "undecided: ";
@@ -131,7 +131,7 @@ impl Violation {
 }
 
 /// The index of the exchange that breaks a rule, and a description.
-pub type Blame = (usize, String);
+pub(crate) type Blame = (usize, String);
 
 impl Violation {
     /// A violation of the rule `promise` by a single exchange.

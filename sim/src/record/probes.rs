@@ -1,4 +1,4 @@
-//! The probes in the code under test: see [`yakt::probe`].
+//! The probes in the code under test: see [`yakt::internal::probe`].
 //!
 //! A probe does not know the run to which it belongs. But each run has its own thread, so a run
 //! receives all probes of its thread.
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use rand::RngExt;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
-use yakt::probe::Probes;
+use yakt::internal::probe::Probes;
 
 use super::coverage::{Coverage, FAULT_POINT};
 use crate::world::rng::SeededRng;
@@ -80,7 +80,7 @@ impl Probes for ThisThread {
 /// From now on, counts the probes of this thread in `coverage`, and chooses its fault points from
 /// `seed`. The seed 0 disables them.
 pub(crate) fn begin(coverage: Coverage, seed: u64) {
-    yakt::probe::install(&ThisThread);
+    yakt::internal::probe::install(&ThisThread);
     RUN.set(Some(RunProbes { coverage, seed, fault_points: BTreeMap::new() }));
 }
 

@@ -14,10 +14,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use madsim::time::TimeHandle;
 use serde_json::Value;
-use yakt::machine::Inspect;
-use yakt::raft::observe::Step;
-use yakt::raft::{EntryId, LogEntry, NodeId, Reply};
-use yakt::sync::Mutex;
+use yakt::internal::machine::Inspect;
+use yakt::internal::raft::observe::Step;
+use yakt::internal::raft::{EntryId, LogEntry, Reply};
+use yakt::internal::sync::Mutex;
+use yakt::node::NodeId;
 
 use crate::record::exchanges::{Effect, Exchange, Exchanges};
 use crate::record::hosts::{NODES, NODES_MAX, host};
@@ -33,10 +34,10 @@ const MESSAGES_MAX: usize = 60_000;
 const TEXT_CHARS_MAX: usize = 400;
 
 /// Describes an applied entry and its answer for a report.
-pub type Describe = Arc<dyn Fn(&LogEntry, &Reply) -> String + Send + Sync>;
+pub(crate) type Describe = Arc<dyn Fn(&LogEntry, &Reply) -> String + Send + Sync>;
 
 /// Returns the records that the last command wrote to a state, as JSON.
-pub type Written = Arc<dyn Fn(&dyn Inspect) -> Vec<Value> + Send + Sync>;
+pub(crate) type Written = Arc<dyn Fn(&dyn Inspect) -> Vec<Value> + Send + Sync>;
 
 /// A recorder, on or off. Clones share their records.
 #[derive(Clone, Default)]
@@ -76,7 +77,7 @@ impl Recorded {
 }
 
 /// The sender and the number of a message: see
-/// [`Message::number`](yakt::raft::observe::Message::number).
+/// [`Message::number`](yakt::internal::raft::observe::Message::number).
 type MessageId = (NodeId, u64);
 
 /// The last [`MESSAGES_MAX`] messages.
@@ -446,7 +447,7 @@ fn operation(exchange: &Exchange, offending: bool) -> RecordedOperation {
 
 /// An empty recording of `scenario`. `command` repeats the run.
 #[must_use]
-pub fn frame(scenario: &str, seed: u64, command: String) -> Recording {
+pub(crate) fn frame(scenario: &str, seed: u64, command: String) -> Recording {
     Recording {
         scenario: scenario.to_owned(),
         seed,
@@ -458,13 +459,13 @@ pub fn frame(scenario: &str, seed: u64, command: String) -> Recording {
 
 /// A verdict for a report.
 #[must_use]
-pub fn verdict(kind: &str, what: &str) -> RecordedVerdict {
+pub(crate) fn verdict(kind: &str, what: &str) -> RecordedVerdict {
     RecordedVerdict { kind: kind.to_owned(), what: what.to_owned() }
 }
 
 #[cfg(test)]
 mod tests {
-    use yakt::raft::observe::Message;
+    use yakt::internal::raft::observe::Message;
 
     use super::*;
     use crate::record::request::Request;

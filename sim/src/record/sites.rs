@@ -1,6 +1,6 @@
 //! The rare events that [`coverage`](super::coverage) counts.
 
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 macro_rules! sites {
     ($(

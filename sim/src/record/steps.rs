@@ -6,9 +6,9 @@ use std::sync::Arc;
 use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
-use yakt::raft::NodeId;
-use yakt::raft::observe::{Step, Stored};
-use yakt::sync::Mutex;
+use yakt::internal::raft::observe::{Step, Stored};
+use yakt::internal::sync::Mutex;
+use yakt::node::NodeId;
 
 /// A kind of step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

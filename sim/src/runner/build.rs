@@ -20,7 +20,7 @@ use crate::faults::Schedule;
 
 /// The build of a program.
 #[derive(Clone, Debug, Serialize)]
-pub struct Build {
+pub(crate) struct Build {
     /// The commit of the checkout, with `-dirty` if files have changed since. `None` outside of a
     /// checkout.
     revision: Option<String>,
@@ -32,7 +32,7 @@ pub struct Build {
 
 impl Build {
     /// The build of this program.
-    pub fn current() -> &'static Self {
+    pub(crate) fn current() -> &'static Self {
         static BUILD: OnceLock<Build> = OnceLock::new();
         BUILD.get_or_init(|| Self {
             revision: revision(),
@@ -47,7 +47,7 @@ impl Build {
     /// # Errors
     ///
     /// If serialization fails.
-    pub fn stamp(schedule: &Schedule) -> serde_json::Result<String> {
+    pub(crate) fn stamp(schedule: &Schedule) -> serde_json::Result<String> {
         #[derive(Serialize)]
         struct Stamped<'a> {
             build: &'a Build,

@@ -15,7 +15,7 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, MutexGuard, mpsc};
 
-use yakt::sync::Mutex;
+use yakt::internal::sync::Mutex;
 
 use super::foreign;
 use super::job::{EXIT_LIVENESS, EXIT_SAFETY, JOB, Job, MARK, Message, Panic, Piece, Play};

@@ -18,10 +18,10 @@ use crate::play::scenario::{Sut, run_command};
 
 /// Maximum number of groups. It should be reached only if signatures accidentally contain
 /// run-specific details.
-pub const GROUPS_MAX: usize = 200;
+pub(crate) const GROUPS_MAX: usize = 200;
 
 /// Maximum number of seeds that a group keeps.
-pub const SEEDS_MAX: usize = 10;
+pub(crate) const SEEDS_MAX: usize = 10;
 
 /// A run of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -139,7 +139,7 @@ pub(super) enum Message {
 
 /// A panic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Panic {
+pub(crate) struct Panic {
     /// The message.
     pub message: String,
     /// File, line and column.

@@ -41,31 +41,32 @@ use std::path::{Path, PathBuf};
 use std::sync::{Condvar, PoisonError};
 use std::time::Duration;
 
-use yakt::sync::Mutex;
+use yakt::internal::sync::Mutex;
 
 use crate::play::scenario::Sut;
 
-pub mod build;
+pub(crate) mod build;
 pub mod child;
 mod diverge;
-pub mod end;
+pub(crate) mod end;
 pub(crate) mod foreign;
-pub mod groups;
-pub mod job;
+pub(crate) mod groups;
+pub(crate) mod job;
 mod process;
-pub mod seeds;
-pub mod selftest;
-pub mod sweep;
+pub(crate) mod seeds;
+pub(crate) mod selftest;
+pub(crate) mod sweep;
 
-pub use self::build::Build;
+pub(crate) use self::build::Build;
 pub use self::child::child;
-pub use self::end::{End, Failure, Kind, Signature};
+pub use self::end::{End, Kind};
+pub(crate) use self::end::{Failure, Signature};
 pub use self::job::{Piece, Work};
 pub use self::seeds::Seeds;
 pub use self::sweep::{Plan, Sweep};
 
 /// Longest real time of a run before it counts as hanging. Runs take seconds.
-pub const HANG_LIMIT: Duration = Duration::from_mins(3);
+pub(crate) const HANG_LIMIT: Duration = Duration::from_mins(3);
 
 /// Starts a process for each run.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use std::marker::PhantomData;
 use std::pin::pin;
 use std::time::Duration;
 
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 use yakt::remote::ClientError;
 use yakt::{App, Remote};
 

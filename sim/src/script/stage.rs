@@ -10,9 +10,9 @@ use madsim::runtime::Runtime;
 use tokio::sync::oneshot;
 use yakt::App;
 use yakt::env::rt;
-use yakt::machine::Inspect;
-use yakt::node::NodeOptions;
-use yakt::raft::{LogEntry, NodeId, Reply};
+use yakt::internal::machine::Inspect;
+use yakt::internal::raft::{LogEntry, Reply};
+use yakt::node::{NodeId, NodeOptions};
 
 use crate::check::judge::Judge;
 use crate::check::liveness::RECOVERY_LIMIT;

@@ -10,8 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use yakt::http::{Code, Problem, cluster_router};
 use yakt::machine::Machine;
-use yakt::node::{Consistency, Node, NodeOptions, REQUEST_DEADLINE};
-use yakt::raft::NodeId;
+use yakt::node::{Consistency, Node, NodeId, NodeOptions, REQUEST_DEADLINE};
 
 use super::judge::SubjectJudge;
 use super::{Call, PLAY_PATH, Previous, Subject};

@@ -7,7 +7,8 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use yakt::machine::{Inspect, Replicated};
+use yakt::internal::machine::Inspect;
+use yakt::machine::Replicated;
 
 use super::{Call, PLAY_PATH, Subject};
 use crate::check::facts::Facts;

@@ -35,8 +35,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use yakt::http::Problem;
 use yakt::machine::Machine;
-use yakt::node::Node;
-use yakt::raft::NodeId;
+use yakt::node::{Node, NodeId};
 
 use crate::check::liveness::RECOVERY_LIMIT;
 use crate::record::exchanges::Effect;
@@ -45,11 +44,11 @@ use crate::record::request::{Answer, Request};
 use crate::world::env::SimEnv;
 use crate::world::rng::SeededRng;
 
-mod adapter;
+pub(crate) mod adapter;
 mod judge;
 mod previous;
 
-pub use self::adapter::system;
+pub(crate) use self::adapter::system;
 pub use self::previous::Previous;
 
 /// The route through which clients reach [`Subject::play`].

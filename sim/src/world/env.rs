@@ -10,7 +10,7 @@ use std::time::Duration;
 use madsim::time::TimeHandle;
 use openraft::AsyncRuntime;
 use yakt::env::{DiskSpace, Env, TaskWorker};
-use yakt::sync::Mutex;
+use yakt::internal::sync::Mutex;
 
 use crate::world::clock::HostClock;
 use crate::world::disk::{DiskIncarnation, SimDisk, SimFile};

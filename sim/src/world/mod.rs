@@ -24,9 +24,7 @@
 //! use std::time::Duration;
 //!
 //! use yakt::env::rt;
-//! use yakt_sim::world::env::SimEnv;
-//! use yakt_sim::world::runtime::simulate;
-//! use yakt_sim::world::{World, WorldConfig};
+//! use yakt_sim::{SimEnv, World, WorldConfig, simulate};
 //!
 //! // An hour of virtual time passes immediately.
 //! let slept = simulate(7, || async {
@@ -71,7 +69,7 @@ use std::sync::{Arc, MutexGuard};
 use madsim::runtime::Handle;
 use madsim::task::{JoinHandle, NodeId};
 use rand::Rng;
-use yakt::sync::Mutex;
+use yakt::internal::sync::Mutex;
 
 use crate::world::clock::HostClock;
 use crate::world::disk::{CrashMode, CrashReport, SimDisk};
@@ -80,15 +78,15 @@ use crate::world::net::{HostName, NetConfig, Network};
 use crate::world::rng::{SeededRng, SimRng};
 use crate::world::trace::Trace;
 
-pub mod clock;
-pub mod disk;
-pub mod env;
-pub mod net;
-pub mod rng;
-pub mod runtime;
+pub(crate) mod clock;
+pub(crate) mod disk;
+pub(crate) mod env;
+pub(crate) mod net;
+pub(crate) mod rng;
+pub(crate) mod runtime;
 #[cfg(test)]
 mod tests;
-pub mod trace;
+pub(crate) mod trace;
 
 /// The settings of a world.
 #[derive(Clone, Debug, Default)]

@@ -12,7 +12,7 @@ use std::fmt::{self, Write};
 use std::sync::{Arc, MutexGuard};
 
 use madsim::time::TimeHandle;
-use yakt::sync::Mutex;
+use yakt::internal::sync::Mutex;
 
 // 64-bit FNV-1a: small, and stable across platforms and releases. No adversary chooses the input.
 const FNV_OFFSET: u64 = 0xcbf2_9ce4_8422_2325;

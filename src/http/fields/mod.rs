@@ -27,29 +27,17 @@ use crate::quote::quoted;
 mod names;
 mod reader;
 
-pub use self::names::{Synonyms, names_of};
+pub(crate) use self::names::{Synonyms, names_of};
 pub(super) use self::names::{VALIDATE_ONLY, resembles_validate_only};
 
 /// Reads a `T` from `value`.
-pub fn read<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T, FieldError> {
+pub(crate) fn read<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T, FieldError> {
     Reading::default().read(value)
 }
 
 /// Reads the parts of one request, and remembers the names that it has ignored.
-///
-/// ```
-/// #[derive(serde::Deserialize)]
-/// struct Acquire {
-///     owner: u32,
-/// }
-///
-/// let mut reading = yakt::http::fields::Reading::new(&[("client", "owner")]);
-/// let request: Acquire = reading.read(&serde_json::json!({ "Client": "7", "note": "" }))?;
-/// assert_eq!((request.owner, reading.ignored()), (7, &["note".to_owned()][..]));
-/// # Ok::<(), yakt::http::fields::FieldError>(())
-/// ```
 #[derive(Debug, Default)]
-pub struct Reading {
+pub(crate) struct Reading {
     synonyms: Synonyms,
     doubts: Synonyms,
     ignored: Vec<String>,
@@ -58,7 +46,7 @@ pub struct Reading {
 
 impl Reading {
     /// A reading that also understands `synonyms`.
-    pub const fn new(synonyms: Synonyms) -> Self {
+    pub(crate) const fn new(synonyms: Synonyms) -> Self {
         Self { synonyms, doubts: &[], ignored: Vec::new(), is_literal: false }
     }
 
@@ -69,18 +57,21 @@ impl Reading {
 
     /// Also refuses the names in `doubts`. People use them for a field, but with other values.
     #[must_use]
-    pub const fn doubting(mut self, doubts: Synonyms) -> Self {
+    pub(crate) const fn doubting(mut self, doubts: Synonyms) -> Self {
         self.doubts = doubts;
         self
     }
 
     /// Reads a `T` from `value`.
-    pub fn read<'a, T: Deserialize<'a>>(&mut self, value: &'a Value) -> Result<T, FieldError> {
+    pub(crate) fn read<'a, T: Deserialize<'a>>(
+        &mut self,
+        value: &'a Value,
+    ) -> Result<T, FieldError> {
         T::deserialize(Reader(value, self))
     }
 
     /// Gives the members of `object` the `known` names that they stand for. Other members stay.
-    pub fn respell(
+    pub(crate) fn respell(
         &self,
         object: &mut Map<String, Value>,
         known: &[&'static str],
@@ -93,12 +84,12 @@ impl Reading {
     }
 
     /// Notes that the request has `name`, which has no effect.
-    pub fn ignore(&mut self, name: &str) {
+    pub(crate) fn ignore(&mut self, name: &str) {
         self.ignored.push(name.to_owned());
     }
 
     /// The names that had no effect, in the order in which they were met.
-    pub fn ignored(&self) -> &[String] {
+    pub(crate) fn ignored(&self) -> &[String] {
         &self.ignored
     }
 

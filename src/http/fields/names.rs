@@ -10,7 +10,7 @@ use crate::quote::quoted;
 
 /// Other names of fields, each with the field that it stands for. A name may stand for several
 /// fields: the first one that the request has applies.
-pub type Synonyms = &'static [(&'static str, &'static str)];
+pub(crate) type Synonyms = &'static [(&'static str, &'static str)];
 
 /// The field that asks for a check instead of a change.
 pub(in crate::http) const VALIDATE_ONLY: &str = "validateOnly";
@@ -33,7 +33,7 @@ const LIKE_A_CHECK: Synonyms = &[
 const NAME_BYTES_MAX: usize = 64;
 
 /// The names of the fields of the struct `T`. Empty for other types.
-pub fn names_of<'a, T: Deserialize<'a>>() -> &'static [&'static str] {
+pub(crate) fn names_of<'a, T: Deserialize<'a>>() -> &'static [&'static str] {
     struct Probe<'n>(&'n mut &'static [&'static str]);
 
     impl<'a> Deserializer<'a> for Probe<'_> {

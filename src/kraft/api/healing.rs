@@ -106,7 +106,7 @@ pub struct AlterHealingRequest {
 #[schema(examples(json!({ "offset": 1_766_016_000.25, "directories": [], "unchecked": null })))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
-pub struct DiskList {
+pub(crate) struct DiskList {
     /// The cluster time of the answer.
     pub offset: Timestamp,
     /// The log directories of the brokers that have answered.
@@ -127,7 +127,7 @@ pub struct DiskList {
 })))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
-pub struct LogDirectory {
+pub(crate) struct LogDirectory {
     /// The broker.
     pub broker_id: BrokerId,
     /// The path on the broker's machine.

@@ -39,22 +39,23 @@ pub use self::election::{
     ElectedLeader, UncleanElectionAnswer, UncleanElectionRequest, WantedLeader,
 };
 pub(crate) use self::healing::HEAL_AFTER_MS;
-pub use self::healing::{
-    AlterHealingRequest, DiskList, HealingFinding, HealingStatus, LogDirectory,
-};
+pub use self::healing::{AlterHealingRequest, HealingFinding, HealingStatus};
+pub(crate) use self::healing::{DiskList, LogDirectory};
 pub use self::job::{
     AlterJobRequest, CordonBrokersRequest, Job, JobKind, JobList, StartJobRequest,
 };
 pub(crate) use self::job::{REPLAN_AFTER_MS_MAX, THROTTLE_MIN};
 pub use self::kafka::{AlterScramUserRequest, KafkaStatus, ScramUser};
 pub use self::migration::{ExportedController, ForeignController, KafkaMigration, MigrationPhase};
+pub(crate) use self::overview::PLANNED_MAX;
 pub use self::overview::{
-    Health, HealthWarning, KafkaProblem, MovePlan, PLANNED_MAX, PlanTotal, PlannedLoad,
-    PlannedMove, StuckPartition,
+    Health, HealthWarning, KafkaProblem, MovePlan, PlanTotal, PlannedLoad, PlannedMove,
+    StuckPartition,
 };
+pub(crate) use self::partition::ELECTIONS_MAX;
 pub use self::partition::{
-    AlterPartitionRequest, CreatePartitionRequest, ELECTIONS_MAX, ElectLeadersRequest,
-    ElectionType, PartitionName, ReassignPartitionRequest,
+    AlterPartitionRequest, CreatePartitionRequest, ElectLeadersRequest, ElectionType,
+    PartitionName, ReassignPartitionRequest,
 };
 pub use self::repair::{PlannedRepair, RecordLoss, RepairAnswer, RepairPlan, RepairRequest};
 pub use self::replicas::Replicas;

@@ -9,7 +9,7 @@ use crate::kraft::metadata::{
 };
 
 /// Largest number of moves, and of stuck partitions, in a [`MovePlan`].
-pub const PLANNED_MAX: usize = 10_000;
+pub(crate) const PLANNED_MAX: usize = 10_000;
 
 /// The numbers of brokers and partitions that need attention.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -115,7 +115,7 @@ impl AlterPartitionRequest {
 
 /// Largest number of partitions in an [`ElectLeadersRequest`]. A request of this size fits
 /// comfortably within the 64 KiB body limit.
-pub const ELECTIONS_MAX: usize = 500;
+pub(crate) const ELECTIONS_MAX: usize = 500;
 
 /// A request to elect leaders.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

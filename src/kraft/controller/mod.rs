@@ -114,7 +114,7 @@ pub enum HeartbeatError {
 /// # Errors
 ///
 /// See [`HeartbeatError`].
-pub async fn heartbeat<E: Env>(
+pub(crate) async fn heartbeat<E: Env>(
     node: &Node<E, State>,
     heartbeat: HeartbeatRequest,
     limit: Duration,
@@ -160,7 +160,7 @@ async fn beat<E: Env>(
 /// # Errors
 ///
 /// See [`ReadError`].
-pub async fn expired_session<E: Env>(
+pub(crate) async fn expired_session<E: Env>(
     node: &Node<E, State>,
     broker: BrokerId,
     limit: Duration,
@@ -178,7 +178,7 @@ pub async fn expired_session<E: Env>(
 /// # Errors
 ///
 /// See [`ReadError`].
-pub async fn silences<E: Env>(
+pub(crate) async fn silences<E: Env>(
     node: &Node<E, State>,
     limit: Duration,
 ) -> Result<BTreeMap<BrokerId, Duration>, ReadError> {
@@ -205,7 +205,7 @@ pub(crate) trait FencingGuard: Send + Sync {
 }
 
 /// The controller of one node. It works while the node leads.
-pub struct Controller<E: Env>(Parts<E>);
+pub(crate) struct Controller<E: Env>(Parts<E>);
 
 struct Parts<E: Env> {
     memory: Mutex<Memory<rt::Instant<E>>>,

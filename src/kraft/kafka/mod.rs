@@ -76,11 +76,7 @@ mod observers;
 mod partitions;
 mod presence;
 mod properties;
-#[cfg(feature = "inspect")]
 pub mod protocol;
-#[cfg(not(feature = "inspect"))]
-#[allow(dead_code, unreachable_pub, reason = "the simulator also uses a broker's side")]
-mod protocol;
 mod quorum;
 mod reach;
 mod release;
@@ -100,16 +96,13 @@ mod voters;
 pub use self::authorizer::Authorizer;
 use self::front::Front;
 pub use self::mapping::PrincipalRules;
-#[cfg(feature = "inspect")]
 pub use self::migration::folder;
-#[cfg(all(feature = "cli", not(feature = "inspect")))]
-pub(crate) use self::migration::folder;
 #[cfg(feature = "cli")]
 pub(crate) use self::properties::numbered_properties;
 pub(crate) use self::properties::parse_properties;
 pub use self::release::KafkaRelease;
 pub(crate) use self::security::BrokerAccess;
-pub use self::security::{
+pub(crate) use self::security::{
     ClientAuth, ListenerSecurity, SaslLogin, SaslMechanism, SecurityProtocol,
 };
 
@@ -117,7 +110,7 @@ pub use self::security::{
 pub const ID_OFFSET: u32 = 3_000;
 
 /// Default of [`KafkaOptions::connections`].
-pub const CONNECTIONS_MAX: usize = 1_024;
+pub(crate) const CONNECTIONS_MAX: usize = 1_024;
 
 /// The settings of a node's listener for Kafka's brokers.
 #[derive(Clone, Debug)]
@@ -235,18 +228,6 @@ impl KafkaOptions {
 
 /// Runs `node` with its HTTP API and its listener for Kafka's brokers, until the node stops. A
 /// cluster that has never had a broker or a topic turns Kafka mode on.
-///
-/// ```no_run
-/// use yakt::env::{Env, TokioEnv};
-/// use yakt::kraft::kafka::{self, KafkaOptions};
-/// use yakt::node::{Node, NodeOptions};
-///
-/// async fn found_a_quorum() -> Result<(), Box<dyn std::error::Error>> {
-///     let node = Node::new(TokioEnv, NodeOptions::new(1, "[::1]:5010", "[::1]:5011", "data"));
-///     let (http, brokers) = (TokioEnv.listen("[::1]:5011"), TokioEnv.listen("[::1]:5012"));
-///     Ok(kafka::run(node, http.await?, brokers.await?, KafkaOptions::new("[::1]:5012")).await?)
-/// }
-/// ```
 ///
 /// # Errors
 ///

@@ -15,7 +15,7 @@ const NAMES: [&str; (level::NEWEST - level::OLDEST + 1) as usize] = [
 /// A release as `kafka-storage.sh format --release-version` takes it.
 ///
 /// ```
-/// use yakt::kraft::kafka::KafkaRelease;
+/// use yakt::internal::kafka::KafkaRelease;
 ///
 /// assert_eq!("4.4.0".parse::<KafkaRelease>()?, "4.4-IV2".parse()?);
 /// assert_eq!("4.0".parse::<KafkaRelease>()?.metadata_version(), 25);

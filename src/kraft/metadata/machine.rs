@@ -20,7 +20,7 @@ use crate::probe::buggify;
 /// The answer to a command: its main record, or the reason for its refusal.
 ///
 /// A command whose change was already made also succeeds. Its answer is the existing record.
-pub type Outcome = Result<Record, Rejection>;
+pub(crate) type Outcome = Result<Record, Rejection>;
 
 /// A command that creates at most this many partitions takes less than a millisecond.
 const BRIEF_PARTITIONS: u32 = 100;

@@ -21,9 +21,9 @@
 //! a gap. The records of one command are a [`Batch`].
 //!
 //! ```
-//! use yakt::machine::{Machine, Timestamp};
-//! use yakt::metadata::{Change, CreateTopic, State, Uuid};
-//!
+//! # use yakt::internal::metadata::{Change, CreateTopic, State};
+//! # use yakt::machine::{Machine, Timestamp};
+//! # use yakt::metadata::Uuid;
 //! let mut state = State::new();
 //! let topic = CreateTopic::empty(Uuid::from_u128(1), "orders".parse()?);
 //! let answer = state.apply(Timestamp::from_micros(1), &Change::CreateTopic(topic));
@@ -59,17 +59,12 @@
 //! brokers. The *complete metadata* also contains the closed brokers and all changes of
 //! registrations. [`snapshot_kind`] decides which view a poller gets.
 
-#![cfg_attr(
-    not(feature = "kafka"),
-    allow(dead_code, unused_imports, reason = "only Kafka's listener uses the other items")
-)]
-
 mod command;
 mod config;
 mod decide;
 mod feature;
 mod guard_rails;
-pub mod limits;
+pub(crate) mod limits;
 mod machine;
 mod migrate;
 mod random;
@@ -85,75 +80,68 @@ mod view;
 
 pub use uuid::Uuid;
 
-#[cfg(feature = "inspect")]
-pub use self::command::Command as KafkaChange;
-pub use self::command::{
-    AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, ConfigOperation,
-    CreatePartition, CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Election,
-    Incarnation, IsrMember, JobAction, JobScope, Layout, LeaderChoice, ReassignPartition,
-    RegisterBroker, RegisterProducer, Session, UnregisterBroker, UpdateBroker, UpdateFeature,
-};
 pub(crate) use self::command::{
     BrokerChange, Fact, Inherited, Original, Parcel, PartitionChange, Piece, Signed,
 };
-pub use self::config::{
-    ConfigDefinition, ConfigDescription, ConfigSource, ConfigType, config_definition,
-    config_definitions,
-};
+pub(crate) use self::command::{Claim, Fallbacks, Harm, KafkaVoter, Position};
+pub use self::command::{Incarnation, JobAction, JobScope, LeaderChoice};
+pub(crate) use self::config::{ConfigDescription, ConfigSource};
 pub(crate) use self::config::{check_metrics_request, is_secret, stored_number};
-pub use self::feature::{FEATURES, Feature};
 pub(crate) use self::feature::{KRAFT_VERSION, METADATA_VERSION, level};
 pub(crate) use self::guard_rails::is_internal;
 pub use self::guard_rails::{GuardRails, GuardRailsChange};
-pub use self::machine::Outcome;
+pub(crate) use self::internal::*;
+pub(crate) use self::machine::Outcome;
 pub(crate) use self::record::ClientConfig;
 pub use self::record::{
-    Acl, ClientResource, ConfigRecord, DelegationToken, FeatureLevelRecord, Fields,
-    KafkaController, PartitionRange, PartitionRecord, ProducerIdBlockRecord, ProducerIdsRecord,
-    QuotaEntity, Record, RegisterBrokerRecord, RegisteredController,
-    RegistrationChangeBrokerRecord, RemoveTopicRecord, ScramKeys, ScramMechanism, SecurityRecord,
+    ConfigRecord, DelegationToken, FeatureLevelRecord, KafkaController, PartitionRange,
+    PartitionRecord, ProducerIdBlockRecord, ProducerIdsRecord, Record, RegisterBrokerRecord,
+    RegisteredController, RegistrationChangeBrokerRecord, RemoveTopicRecord, ScramMechanism,
     Stamped, TopicRecord,
 };
-pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
+pub(crate) use self::record::{Fields, SecurityRecord};
+pub(crate) use self::rejection::{Rejection, RejectionKind};
+pub use self::state::JobState;
 pub(crate) use self::state::history::{Action, Kind};
 pub(crate) use self::state::{
     Divergence, Entry, Flight, Healing, PartitionEntry, PartitionKey, Restraint, Row, SealProof,
     StoredJob, Succession, TopicEntry, seal_end,
 };
-pub use self::state::{JobState, KafkaMode, PartitionTroubles, State};
+pub(crate) use self::state::{KafkaMode, PartitionTroubles};
 pub(crate) use self::value::named;
+pub(crate) use self::value::snapshot_kind;
 pub use self::value::{
     BrokerId, BrokerRef, BrokerStatus, ConfigName, ConfigResource, ConfigValue, Epoch, FeatureName,
     FeatureRange, Host, InvalidValue, KafkaClusterId, LeaderEpoch, Listener, ListenerName,
-    PartitionEpoch, PartitionId, Port, ProducerId, RackId, RecordOffset, ResourceName,
-    ResourceType, SecurityProtocol, SessionTimeout, SnapshotKind, TopicName, TopicPattern,
-    snapshot_kind,
+    PartitionEpoch, PartitionId, Port, ProducerId, RackId, RecordOffset, ResourceType,
+    SecurityProtocol, SessionTimeout, TopicName, TopicPattern,
 };
 pub use self::view::history::{ChangedValue, HistoryEntry, HistoryPage, HistoryQuery};
-pub use self::view::{
-    Audience, Batch, Changes, Deleted, DeletedBroker, DeletedPartition, DeletedTopic, Deletions,
-    Diff, EligibleLeaders, EndangeredPartition, Image, ListedPartition, PartitionHealth, Records,
-    StopEffect,
-};
 pub(crate) use self::view::{Census, Forecast, Mandate, Racks, Vacancy};
-#[cfg(not(feature = "inspect"))]
-pub(crate) use self::{
-    command::{
-        ChosenLeader, ChosenLeaders, Claim, Command, DivergentFetch, ElectionCause, Fallbacks,
-        Harm, HealChange, HealSettings, JobChange, JobGoal, JobMove, JobOutlook, JobPace,
-        KafkaResource, KafkaVoter, LogEnd, Position, ReplicaDirectory, Revival, ScopedGoal, Switch,
-        TokenPeriod,
-    },
-    state::Phase,
-};
-#[cfg(feature = "inspect")]
-pub use self::{
-    command::{
-        ChosenLeader, ChosenLeaders, Claim, Command, DivergentFetch, ElectionCause, Fallbacks,
-        Harm, HealChange, HealSettings, JobChange, JobGoal, JobMove, JobOutlook, JobPace,
-        KafkaResource, KafkaVoter, LogEnd, Position, ReplicaDirectory, Revival, ScopedGoal, Switch,
-        TokenPeriod,
-    },
-    state::{Phase, unrecorded::Unrecorded},
-};
-pub use crate::machine::Timestamp;
+pub(crate) use self::view::{DeletedPartition, DeletedTopic, Deletions, Diff, Image, Records};
+pub use self::view::{EndangeredPartition, PartitionHealth, StopEffect};
+pub(crate) use crate::machine::Timestamp;
+
+/// The items that `yakt::internal` offers too.
+pub(crate) mod internal {
+    pub use super::command::{
+        AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, ConfigOperation,
+        CreatePartition, CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Election,
+        IsrMember, Layout, ReassignPartition, RegisterBroker, RegisterProducer, Session,
+        UnregisterBroker, UpdateBroker, UpdateFeature,
+    };
+    pub use super::command::{
+        ChosenLeader, ChosenLeaders, Command, DivergentFetch, ElectionCause, HealChange,
+        HealSettings, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaResource, LogEnd,
+        ReplicaDirectory, Revival, ScopedGoal, Switch, TokenPeriod,
+    };
+    pub use super::config::{ConfigDefinition, ConfigType, config_definition, config_definitions};
+    pub use super::feature::FEATURES;
+    pub use super::record::{Acl, ClientResource, QuotaEntity, ScramKeys};
+    pub use super::rejection::RejectionCode;
+    #[cfg(feature = "inspect")]
+    pub use super::state::unrecorded::Unrecorded;
+    pub use super::state::{Phase, State};
+    pub use super::value::{ResourceName, SnapshotKind};
+    pub use super::view::{Audience, Batch, Changes, Deleted, DeletedBroker};
+}

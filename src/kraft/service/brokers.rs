@@ -24,7 +24,7 @@ const STALE_LIMIT: Duration = Duration::from_millis(300);
 /// The work of a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct BrokerLoad {
+pub(crate) struct BrokerLoad {
     /// The broker.
     pub broker_id: BrokerId,
     /// The number of partitions that it leads.
@@ -43,7 +43,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn register_broker(
+    pub(crate) async fn register_broker(
         &self,
         request: RegisterBrokerRequest,
         options: WriteOptions,
@@ -83,7 +83,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn update_broker(
+    pub(crate) async fn update_broker(
         &self,
         request: UpdateBrokerRequest,
         options: WriteOptions,
@@ -108,7 +108,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn unregister_broker(
+    pub(crate) async fn unregister_broker(
         &self,
         broker: BrokerRef,
         options: WriteOptions,
@@ -123,7 +123,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn heartbeat(
+    pub(crate) async fn heartbeat(
         &self,
         request: HeartbeatRequest,
         options: WriteOptions,
@@ -148,7 +148,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ReadError`].
-    pub async fn describe_brokers(
+    pub(crate) async fn describe_brokers(
         &self,
         consistency: Consistency,
     ) -> Result<(Timestamp, Vec<BrokerLoad>), ReadError> {

@@ -18,7 +18,7 @@ use crate::node::{Consistency, ReadError};
 /// The place at which a reader begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum FeedStart {
+pub(crate) enum FeedStart {
     /// At 0, or at the end of a batch that the reader got with this history.
     Offset(RecordOffset, Option<HistoryId>),
     /// After a cluster time, such as the offset of a poll with this history.
@@ -46,7 +46,7 @@ impl Origin {
 }
 
 /// The next thing that a reader must take.
-pub enum News<E: Env> {
+pub(crate) enum News<E: Env> {
     /// The reader's objects are from another history. It discards them. All records follow.
     Reset,
     /// The batches of the view from this offset on: see [`State::batches_from`].
@@ -58,7 +58,7 @@ pub enum News<E: Env> {
 /// The reason why a feed ends. The reader may continue on any node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum FeedEnd {
+pub(crate) enum FeedEnd {
     /// The node stops.
     #[error("the node stops")]
     Stopped,
@@ -78,7 +78,7 @@ enum Place {
 }
 
 /// The records for one reader.
-pub struct Feed<E: Env> {
+pub(crate) struct Feed<E: Env> {
     service: Service<E>,
     waiter: Waiter,
     loss: Loss,
@@ -86,16 +86,8 @@ pub struct Feed<E: Env> {
 }
 
 impl<E: Env> Service<E> {
-    /// Follows the records from `start` on.
-    ///
-    /// # Errors
-    ///
-    /// See [`ReadError`].
-    pub async fn feed(&self, start: FeedStart) -> Result<Feed<E>, ReadError> {
-        self.feed_from(start, None).await
-    }
-
-    /// Like [`feed`](Self::feed). A reader with a foreign `origin` discards its objects first.
+    /// Follows the records from `start` on. A reader with a foreign `origin` discards its objects
+    /// first.
     pub(crate) async fn feed_from(
         &self,
         start: FeedStart,
@@ -121,7 +113,7 @@ impl<E: Env> Service<E> {
 
 impl<E: Env> Feed<E> {
     /// The offset after the last [`News`], or that of the start. `None` while a snapshot is due.
-    pub const fn offset(&self) -> Option<RecordOffset> {
+    pub(crate) const fn offset(&self) -> Option<RecordOffset> {
         if let Place::At(offset) = self.place { Some(offset) } else { None }
     }
 
@@ -130,7 +122,7 @@ impl<E: Env> Feed<E> {
     /// # Errors
     ///
     /// See [`FeedEnd`].
-    pub async fn next(&mut self, limit: Duration) -> Result<Option<News<E>>, FeedEnd> {
+    pub(crate) async fn next(&mut self, limit: Duration) -> Result<Option<News<E>>, FeedEnd> {
         let offset = match self.place {
             Place::At(offset) => offset,
             // No record has this offset.
@@ -157,7 +149,7 @@ impl<E: Env> Feed<E> {
 
 /// The history that a reader at `offset` needs to continue: the one that wrote the last record
 /// before it. `None` if that record is not kept.
-pub fn history_before(state: &Replicated<State>, offset: RecordOffset) -> Option<HistoryId> {
+pub(crate) fn history_before(state: &Replicated<State>, offset: RecordOffset) -> Option<HistoryId> {
     state.history_at(state.stamp_before(offset)?)
 }
 

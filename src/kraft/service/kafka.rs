@@ -28,7 +28,10 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ReadError`].
-    pub async fn kafka_status(&self, consistency: Consistency) -> Result<KafkaStatus, ReadError> {
+    pub(crate) async fn kafka_status(
+        &self,
+        consistency: Consistency,
+    ) -> Result<KafkaStatus, ReadError> {
         let deadline = Deadline::from_now();
         let state = &self.read(consistency).await?.state;
         let migration = status::migration(
@@ -58,7 +61,7 @@ impl<E: Env> Service<E> {
     ///
     /// [`RejectionCode::KafkaModeOff`] if this node has no such listener, or if the metadata has
     /// [obstacles](State::kafka_obstacles). See also [`ServiceError`].
-    pub async fn enable_kafka(&self, options: WriteOptions) -> Result<Record, ServiceError> {
+    pub(crate) async fn enable_kafka(&self, options: WriteOptions) -> Result<Record, ServiceError> {
         self.write_for_kafka(&self.founding(false)?, options).await
     }
 

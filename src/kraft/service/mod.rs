@@ -2,18 +2,6 @@
 //!
 //! A front end parses a request, calls one method of [`Service`], and renders the result.
 //!
-//! ```no_run
-//! use yakt::api::CreateTopicRequest;
-//! use yakt::env::TokioEnv;
-//! use yakt::kraft::service::{Service, WriteOptions};
-//!
-//! async fn create(service: &Service<TokioEnv>) -> Result<(), Box<dyn std::error::Error>> {
-//!     let request = CreateTopicRequest::new("orders".parse()?);
-//!     println!("{:?}", service.create_topic(request, WriteOptions::default()).await?);
-//!     Ok(())
-//! }
-//! ```
-//!
 //! | file | operations |
 //! |---|---|
 //! | `brokers`, `topics`, `partitions`, `settings`, `scram` | the operations on these objects |
@@ -52,7 +40,6 @@ mod feed;
 mod healing;
 mod health;
 mod jobs;
-#[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls most of it"))]
 mod kafka;
 mod metrics;
 mod migration;
@@ -69,38 +56,37 @@ mod waiting_room;
 mod work_queue;
 mod write;
 
-pub use self::brokers::BrokerLoad;
 #[cfg(feature = "kafka")]
 pub(crate) use self::elections::ComparedPartitions;
-pub use self::error::ServiceError;
+pub(crate) use self::error::ServiceError;
 pub(crate) use self::feed::Origin;
-pub use self::feed::{Feed, FeedEnd, FeedStart, News, history_before};
+pub(crate) use self::feed::{Feed, FeedEnd, FeedStart, News, history_before};
 #[cfg(feature = "kafka")]
 pub(crate) use self::migration::preflight;
-pub use self::partitions::{PartitionPage, PartitionQuery};
+pub(crate) use self::partitions::PartitionQuery;
 #[cfg(feature = "kafka")]
 pub(crate) use self::plans::{Depth, Disks, Reach, StoredReplica, Volume};
-pub use self::poll::{Poll, Polled};
+pub(crate) use self::poll::{Poll, Polled};
 #[cfg(feature = "kafka")]
 pub(crate) use self::scram::SCRAM_ITERATIONS;
-pub use self::scram::scram_users;
-pub use self::selection::Selection;
-pub use self::settings::config_resource;
-pub use self::topics::find_topic;
-pub use self::work_queue::WorkQueue;
-pub use self::write::WriteOptions;
+pub(crate) use self::scram::scram_users;
+pub(crate) use self::selection::Selection;
+pub(crate) use self::settings::config_resource;
+pub(crate) use self::topics::find_topic;
+pub(crate) use self::work_queue::WorkQueue;
+pub(crate) use self::write::WriteOptions;
 
 /// A node that replicates the metadata.
 pub type Node<E> = crate::node::Node<E, State>;
 
 /// The metadata at one position of the log.
-pub type View<E> = Arc<AppliedState<rt::Instant<E>, State>>;
+pub(crate) type View<E> = Arc<AppliedState<rt::Instant<E>, State>>;
 
 /// The metadata service of one node. Every method works on every node, and ends within
 /// [`REQUEST_DEADLINE`] unless it waits for a change or for heartbeats. Clones refer to the same
 /// service.
 #[derive(Clone)]
-pub struct Service<E: Env>(Arc<Parts<E>>);
+pub(crate) struct Service<E: Env>(Arc<Parts<E>>);
 
 struct Parts<E: Env> {
     node: Node<E>,
@@ -125,7 +111,7 @@ impl<E: Env> Service<E> {
     /// # Panics
     ///
     /// When called twice for one node.
-    pub fn new(node: Node<E>) -> Self {
+    pub(crate) fn new(node: Node<E>) -> Self {
         let duties = Duties::new();
         node.serve_as_leader(Arc::<Duties<E>>::clone(&duties));
         let reporter = Arc::clone(&duties);
@@ -141,12 +127,12 @@ impl<E: Env> Service<E> {
     }
 
     /// The node.
-    pub fn node(&self) -> &Node<E> {
+    pub(crate) fn node(&self) -> &Node<E> {
         &self.0.node
     }
 
     /// The queue in which all front ends of the node render long answers.
-    pub fn queue(&self) -> &WorkQueue {
+    pub(crate) fn queue(&self) -> &WorkQueue {
         &self.0.queue
     }
 
@@ -155,7 +141,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ReadError`].
-    pub async fn read(&self, consistency: Consistency) -> Result<View<E>, ReadError> {
+    pub(crate) async fn read(&self, consistency: Consistency) -> Result<View<E>, ReadError> {
         self.node().read(consistency, REQUEST_DEADLINE).await
     }
 
@@ -164,7 +150,10 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ReadError`].
-    pub async fn read_with_time(&self, consistency: Consistency) -> Result<View<E>, ReadError> {
+    pub(crate) async fn read_with_time(
+        &self,
+        consistency: Consistency,
+    ) -> Result<View<E>, ReadError> {
         self.node().read_with_time(consistency, REQUEST_DEADLINE).await
     }
 }

@@ -13,7 +13,6 @@ use crate::kraft::metadata::{
     AlterPartition, Change, CreatePartition, ElectLeaders, Election, IsrMember, PartitionHealth,
     PartitionId, ReassignPartition, Record, Timestamp,
 };
-use crate::node::{Consistency, ReadError};
 
 /// Largest number of partitions that one request examines. This takes some milliseconds.
 const EXAMINED_MAX: usize = 100_000;
@@ -24,7 +23,7 @@ const EXAMINED_AT_ONCE: usize = 5_000;
 /// The partitions to list.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
-pub struct PartitionQuery {
+pub(crate) struct PartitionQuery {
     /// The beginning of their topics' names.
     pub prefix: String,
     /// Their condition.
@@ -38,7 +37,7 @@ pub struct PartitionQuery {
 /// A part of the list of partitions.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct PartitionPage {
+pub(crate) struct PartitionPage {
     /// The cluster time of the page.
     pub time: Timestamp,
     /// The topics of the partitions, by name.
@@ -55,7 +54,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn create_partition(
+    pub(crate) async fn create_partition(
         &self,
         request: CreatePartitionRequest,
         options: WriteOptions,
@@ -77,7 +76,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn alter_partition(
+    pub(crate) async fn alter_partition(
         &self,
         request: AlterPartitionRequest,
         options: WriteOptions,
@@ -101,7 +100,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn elect_leaders(
+    pub(crate) async fn elect_leaders(
         &self,
         request: ElectLeadersRequest,
         options: WriteOptions,
@@ -134,7 +133,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn reassign_partition(
+    pub(crate) async fn reassign_partition(
         &self,
         request: ReassignPartitionRequest,
         options: WriteOptions,
@@ -149,20 +148,6 @@ impl<E: Env> Service<E> {
 
     /// At most `limit` partitions of all topics. The page has fewer, or even none, if very many
     /// partitions had to be examined.
-    ///
-    /// # Errors
-    ///
-    /// See [`ReadError`].
-    pub async fn list_partitions(
-        &self,
-        query: &PartitionQuery,
-        limit: usize,
-        consistency: Consistency,
-    ) -> Result<PartitionPage, ReadError> {
-        Ok(self.partitions_in(&self.read_with_time(consistency).await?, query, limit).await)
-    }
-
-    /// Like [`list_partitions`](Self::list_partitions), in a `view` that the caller has read.
     pub(crate) async fn partitions_in(
         &self,
         view: &View<E>,

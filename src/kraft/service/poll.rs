@@ -24,7 +24,7 @@ use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
 /// The request of a poller.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
-pub struct Poll {
+pub(crate) struct Poll {
     /// The offset of the last answer, or 0.
     pub previous: Timestamp,
     /// The history of the last answer. It reveals offsets of a former cluster.
@@ -39,7 +39,7 @@ pub struct Poll {
 
 impl Poll {
     /// Asks for a linearizable snapshot.
-    pub const fn new(previous: Timestamp, audience: Audience) -> Self {
+    pub(crate) const fn new(previous: Timestamp, audience: Audience) -> Self {
         Self {
             previous,
             history: None,
@@ -51,7 +51,7 @@ impl Poll {
 }
 
 /// What a poller gets from a [`View`].
-pub enum Polled {
+pub(crate) enum Polled {
     /// The snapshot of this kind.
     Snapshot(SnapshotKind),
     /// The changes since its offset.
@@ -64,7 +64,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ReadError`]. A linearizable poll also fails if the node loses contact while it waits.
-    pub async fn poll(&self, poll: Poll) -> Result<(View<E>, Polled), ReadError> {
+    pub(crate) async fn poll(&self, poll: Poll) -> Result<(View<E>, Polled), ReadError> {
         let Poll { previous, history, audience, consistency, diff: wait } = poll;
         let agree = |one, other| snapshot_kind(one, previous) == snapshot_kind(other, previous);
         let deadline = rt::now::<E>() + wait.unwrap_or_default();

@@ -11,7 +11,7 @@ use crate::node::ProposeError;
 const TEXT_BYTES_MAX: usize = 1_024;
 
 /// The SCRAM users of `state`, by name.
-pub fn scram_users(state: &State) -> Vec<ScramUser> {
+pub(crate) fn scram_users(state: &State) -> Vec<ScramUser> {
     let mut users: Vec<ScramUser> = Vec::new();
     for (name, mechanism) in state.kafka().iter().flat_map(|kafka| kafka.security.scram.keys()) {
         match users.last_mut().filter(|last| last.name == *name) {
@@ -28,7 +28,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn alter_scram_user(
+    pub(crate) async fn alter_scram_user(
         &self,
         request: AlterScramUserRequest,
         options: WriteOptions,

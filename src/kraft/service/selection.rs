@@ -10,7 +10,7 @@ use crate::kraft::metadata::{
 /// A filter for records. The default selects all of them.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
-pub struct Selection {
+pub(crate) struct Selection {
     /// Only records with these names: see [`Record::NAMES`].
     pub kinds: Option<BTreeSet<&'static str>>,
     /// Only records of the topic with this UUID.
@@ -19,7 +19,7 @@ pub struct Selection {
 
 impl Selection {
     /// Whether `record` is selected.
-    pub fn wants(&self, state: &State, record: &Record) -> bool {
+    pub(crate) fn wants(&self, state: &State, record: &Record) -> bool {
         self.wants_kind(record.name())
             && self.topic.as_ref().is_none_or(|topic| belongs_to(state, record, topic))
     }
@@ -40,7 +40,10 @@ impl Selection {
     /// The current objects that may be selected. Skips unwanted kinds and the partitions of
     /// other topics. After a large change, all watchers need a snapshot, and each would otherwise
     /// examine every partition.
-    pub fn candidates<'a>(&self, state: &'a State) -> impl Iterator<Item = Record> + use<'a> {
+    pub(crate) fn candidates<'a>(
+        &self,
+        state: &'a State,
+    ) -> impl Iterator<Item = Record> + use<'a> {
         let mut lists: Vec<Box<dyn Iterator<Item = Record> + Send + 'a>> = Vec::new();
         let all = state.image(SnapshotKind::Current, Audience::Broker).lists().into_iter();
         for (kind, list) in all.filter(|(kind, _)| self.wants_kind(kind)) {

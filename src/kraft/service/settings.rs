@@ -18,7 +18,7 @@ use crate::quote::quoted;
 /// # Errors
 ///
 /// An illegal name is reported as an unknown topic or broker.
-pub fn config_resource(
+pub(crate) fn config_resource(
     resource_type: ResourceType,
     name: String,
 ) -> Result<ConfigResource, Rejection> {
@@ -53,7 +53,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn alter_configs(
+    pub(crate) async fn alter_configs(
         &self,
         request: AlterConfigsRequest,
         options: WriteOptions,
@@ -69,7 +69,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn alter_guard_rails(
+    pub(crate) async fn alter_guard_rails(
         &self,
         change: GuardRailsChange,
         options: WriteOptions,
@@ -87,7 +87,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn update_feature(
+    pub(crate) async fn update_feature(
         &self,
         request: UpdateFeatureRequest,
         options: WriteOptions,
@@ -105,7 +105,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn register_producer(
+    pub(crate) async fn register_producer(
         &self,
         request: RegisterProducerRequest,
         options: WriteOptions,
@@ -120,7 +120,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn allocate_producer_ids(
+    pub(crate) async fn allocate_producer_ids(
         &self,
         request: AllocateProducerIdsRequest,
         options: WriteOptions,

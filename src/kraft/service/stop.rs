@@ -40,7 +40,10 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn can_stop(&self, question: &StopQuestion) -> Result<StopAnswer, ServiceError> {
+    pub(crate) async fn can_stop(
+        &self,
+        question: &StopQuestion,
+    ) -> Result<StopAnswer, ServiceError> {
         let view = self.read_with_time(Consistency::Linearizable).await?;
         let answer = self.judge_stop(view, question, BTreeSet::new()).await?;
         if !answer.can_stop {

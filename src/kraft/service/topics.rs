@@ -16,7 +16,7 @@ use crate::quote::quoted;
 /// # Errors
 ///
 /// If there is none.
-pub fn find_topic<'a>(
+pub(crate) fn find_topic<'a>(
     state: &'a State,
     topic: &str,
 ) -> Result<&'a Stamped<TopicRecord>, Rejection> {
@@ -43,7 +43,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn create_topic(
+    pub(crate) async fn create_topic(
         &self,
         request: CreateTopicRequest,
         options: WriteOptions,
@@ -77,7 +77,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn create_partitions(
+    pub(crate) async fn create_partitions(
         &self,
         request: CreatePartitionsRequest,
         options: WriteOptions,
@@ -100,7 +100,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn delete_topic(
+    pub(crate) async fn delete_topic(
         &self,
         topic: &str,
         options: WriteOptions,

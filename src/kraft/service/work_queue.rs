@@ -14,7 +14,7 @@ use crate::probe::buggify;
 /// every step of handling a heartbeat would wait behind all of them. Without this queue, 500
 /// connections that read 1,000 brokers in a loop cause elections.
 #[derive(Clone, Debug)]
-pub struct WorkQueue(Arc<Semaphore>);
+pub(crate) struct WorkQueue(Arc<Semaphore>);
 
 impl Default for WorkQueue {
     fn default() -> Self {
@@ -25,7 +25,7 @@ impl Default for WorkQueue {
 impl WorkQueue {
     /// Runs `work`, which should take about a millisecond. Then yields, so that other tasks can run
     /// before the next request gets its turn.
-    pub async fn run<T>(&self, work: impl FnOnce() -> T) -> T {
+    pub(crate) async fn run<T>(&self, work: impl FnOnce() -> T) -> T {
         // The semaphore is never closed, so `acquire` cannot fail.
         let _permit = self.0.acquire().await;
         let done = work();

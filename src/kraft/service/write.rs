@@ -13,7 +13,7 @@ use crate::node::{Consistency, ReadError};
 /// The way in which a change is made.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
-pub struct WriteOptions {
+pub(crate) struct WriteOptions {
     /// With a key, a repeated request has the result of the first one, and no second effect.
     pub idempotency: Option<IdempotencyKey>,
     /// Whether to return the result that the change would have, and change nothing. The key is then
@@ -23,7 +23,7 @@ pub struct WriteOptions {
 
 impl WriteOptions {
     /// Options with these values.
-    pub const fn new(idempotency: Option<IdempotencyKey>, validate_only: bool) -> Self {
+    pub(crate) const fn new(idempotency: Option<IdempotencyKey>, validate_only: bool) -> Self {
         Self { idempotency, validate_only }
     }
 }

@@ -25,6 +25,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// # Errors
     ///
     /// See [`SkipError`].
+    #[doc(hidden)]
     pub async fn skip_entry(&self, index: u64) -> Result<(), SkipError> {
         let _request = self.parts.setup.take_request().ok_or(SkipError::NoLeader)?;
         Box::pin(self.member().ok_or(SkipError::NoLeader)?.skip_entry(index)).await

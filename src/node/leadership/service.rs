@@ -137,7 +137,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// The leader and its term, if this node knows that the leader was alive recently. A majority
     /// has voted for it. A later leader may exist already.
     #[must_use]
-    pub fn known_leader(&self) -> Option<(NodeId, Term)> {
+    pub(crate) fn known_leader(&self) -> Option<(NodeId, Term)> {
         let member = self.member()?;
         let metrics = member.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -147,7 +147,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// The term in which this node is the [known leader](Self::known_leader), once it has applied
     /// everything that earlier leaders committed. `None` while it stops.
     #[must_use]
-    pub fn leading_term(&self) -> Option<Term> {
+    pub(crate) fn leading_term(&self) -> Option<Term> {
         let member = self.member().filter(|_| !self.parts.setup.is_stopping())?;
         member.leading_term().filter(|_| member.knows_live_leader())
     }
@@ -163,7 +163,7 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     /// Whether a majority confirms within `limit` that this node still leads in `term`. Then no
     /// other node led at the time of the call.
-    pub async fn still_leads(&self, term: Term, limit: Duration) -> bool {
+    pub(crate) async fn still_leads(&self, term: Term, limit: Duration) -> bool {
         let Some(member) = self.member() else { return false };
         member.leading_term() == Some(term)
             && member.prove_leadership(limit).await.is_some()

@@ -18,7 +18,7 @@ use crate::raft::timings::Timings;
 use crate::raft::types::{SnapshotMeta, TypeConfig};
 
 /// Takes a snapshot of one applied state.
-pub struct SnapshotBuilder<E: Env, M> {
+pub(crate) struct SnapshotBuilder<E: Env, M> {
     pub(super) snapshots: SnapshotStore<E>,
     pub(super) meta: SnapshotMeta,
     /// `None` if a fault of the machine prevents the snapshot.

@@ -46,7 +46,7 @@ mod replay;
 mod witness;
 mod working;
 
-pub use builder::SnapshotBuilder;
+pub(crate) use builder::SnapshotBuilder;
 use replay::Former;
 pub(crate) use replay::Replay;
 use witness::Witness;
@@ -103,13 +103,13 @@ impl<I, M> Deref for AppliedState<I, M> {
 }
 
 /// The latest applied state. A reader can wait for the next one.
-pub type AppliedStateWatch<E, M> = watch::Receiver<Arc<AppliedState<rt::Instant<E>, M>>>;
+pub(crate) type AppliedStateWatch<E, M> = watch::Receiver<Arc<AppliedState<rt::Instant<E>, M>>>;
 
 /// Changes whenever a snapshot is due.
-pub type SnapshotDue = watch::Receiver<()>;
+pub(crate) type SnapshotDue = watch::Receiver<()>;
 
 /// openraft's state machine.
-pub struct StateMachine<E: Env, M: Machine> {
+pub(crate) struct StateMachine<E: Env, M: Machine> {
     observer: Option<Observer>,
     log: LogStore<E>,
     witness: Witness<E>,
@@ -141,7 +141,7 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
     /// Returns an empty state machine, the states that it will publish, and a signal for each due
     /// snapshot.
     #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         snapshots: SnapshotStore<E>,
         supported: Versions,
         snapshot_entries: u64,
@@ -198,7 +198,7 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
 
     /// Receives the reason if this program cannot read an entry or a snapshot.
     #[must_use]
-    pub fn incompatible(&self) -> Arc<OnceLock<Incompatible>> {
+    pub(crate) fn incompatible(&self) -> Arc<OnceLock<Incompatible>> {
         Arc::clone(&self.incompatible)
     }
 

@@ -13,7 +13,7 @@ use crate::env::text_file::read_bytes;
 /// # Errors
 ///
 /// When the file cannot be read, or has another format, such as PKCS#12.
-pub fn read_pem(path: &Path) -> io::Result<String> {
+pub(crate) fn read_pem(path: &Path) -> io::Result<String> {
     pem_text(&read_bytes(path)?).map_err(|why| {
         io::Error::new(io::ErrorKind::InvalidData, format!("{}: {why}", path.display()))
     })

@@ -37,7 +37,7 @@ mod warnings;
 
 #[cfg(feature = "cli")]
 pub(crate) use self::files::pem_text;
-pub use self::files::read_pem;
+pub(crate) use self::files::read_pem;
 use self::material::{Clock, Material};
 use self::offer::Offer;
 use self::options::Texts;

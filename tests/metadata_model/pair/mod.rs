@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use yakt::codec::{decode_versioned, encode_versioned};
-use yakt::kraft::kafka::inspect::{self, Proposed};
+use yakt::internal::codec::{decode_versioned, encode_versioned};
+use yakt::internal::kafka::inspect::{self, Proposed};
+use yakt::internal::metadata::{Audience, Deleted, HISTORY_WINDOW, SnapshotKind, State};
 use yakt::machine::{Applied, Machine, Outcome, Proposal, Replicated, Snapshot, Timestamp};
-use yakt::metadata::{Audience, BrokerId, Deleted, Record, SnapshotKind, State, limits};
+use yakt::metadata::{BrokerId, Record};
 
 use self::model::kafka::records::same_records;
 use self::model::{Command, Model, placed};
@@ -202,10 +203,10 @@ impl Pair {
 fn check_diff(state: &Metadata, offset: Timestamp, image: &Value) {
     let Some(changes) = state.changes_since(state.last_stamp(), offset, Audience::Broker) else {
         let age = state.last_stamp().saturating_since(offset);
-        assert!(age > limits::HISTORY_WINDOW, "no diff at an age of {age:?}");
+        assert!(age > HISTORY_WINDOW, "no diff at an age of {age:?}");
         return;
     };
-    assert!(state.last_stamp().saturating_since(offset) <= limits::HISTORY_WINDOW);
+    assert!(state.last_stamp().saturating_since(offset) <= HISTORY_WINDOW);
     assert!(changes.upserted.is_sorted_by_key(Record::timestamp));
     let mut patched = by_key(image);
     changes.deleted.iter().for_each(|deleted| delete(&mut patched, deleted));

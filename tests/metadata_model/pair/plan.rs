@@ -6,15 +6,18 @@
 
 use std::collections::BTreeMap;
 
-use yakt::kraft::kafka::inspect::Proposed;
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::{
+    AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, ConfigOperation,
+    CreatePartition, CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Election, IsrMember,
+    Layout, ReassignPartition, RegisterBroker, RegisterProducer, Session, UnregisterBroker,
+    UpdateBroker, UpdateFeature,
+};
 use yakt::machine::{IdempotencyKey, Proposal, Timestamp};
 use yakt::metadata::{
-    AllocateProducerIds, AlterConfigs, AlterPartition, BrokerId, BrokerRef, BrokerStatus, Change,
-    ConfigChange, ConfigOperation, ConfigResource, CreatePartition, CreatePartitions, CreateTopic,
-    DeleteTopic, ElectLeaders, Election, Epoch, FeatureName, FeatureRange, Incarnation, IsrMember,
-    Layout, LeaderChoice, LeaderEpoch, PartitionEpoch, PartitionId, ProducerId, RackId,
-    ReassignPartition, RecordOffset, RegisterBroker, RegisterProducer, SecurityProtocol, Session,
-    UnregisterBroker, UpdateBroker, UpdateFeature, Uuid,
+    BrokerId, BrokerRef, BrokerStatus, ConfigResource, Epoch, FeatureName, FeatureRange,
+    Incarnation, LeaderChoice, LeaderEpoch, PartitionEpoch, PartitionId, ProducerId, RackId,
+    RecordOffset, SecurityProtocol, Uuid,
 };
 
 use super::model::{Command, Model};

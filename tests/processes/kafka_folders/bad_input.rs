@@ -3,9 +3,9 @@
 use std::fs;
 use std::io::ErrorKind;
 
-use yakt::kraft::kafka::KafkaOptions;
-use yakt::kraft::kafka::folder::Source;
-use yakt::kraft::kafka::protocol::records::LogRecord;
+use yakt::internal::kafka::KafkaOptions;
+use yakt::internal::kafka::folder::Source;
+use yakt::internal::kafka::protocol::records::LogRecord;
 use yakt::machine::Timestamp;
 
 use super::{

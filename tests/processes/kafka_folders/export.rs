@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use serde_json::Value;
-use yakt::kraft::kafka::protocol::controllers::ControllerRegistrationRequest;
-use yakt::kraft::kafka::protocol::records::LogRecord;
+use yakt::internal::kafka::protocol::controllers::ControllerRegistrationRequest;
+use yakt::internal::kafka::protocol::records::LogRecord;
 use yakt::metadata::{KafkaClusterId, Uuid};
 
 use super::{INNER, Site, files, listeners};

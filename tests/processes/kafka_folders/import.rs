@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use serde_json::json;
-use yakt::kraft::kafka::protocol::admin::UnregisterBrokerRequest;
-use yakt::kraft::kafka::protocol::brokers::BrokerHeartbeatRequest;
+use yakt::internal::kafka::protocol::admin::UnregisterBrokerRequest;
+use yakt::internal::kafka::protocol::brokers::BrokerHeartbeatRequest;
 
 use super::{EPOCH, INNER, META, Site, contents, files, registration, topic};
 use crate::client::Request;

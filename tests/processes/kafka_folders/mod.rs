@@ -7,13 +7,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use yakt::kraft::kafka::protocol::METADATA_TOPIC_ID;
-use yakt::kraft::kafka::protocol::batch::{Batch, BatchWriter};
-use yakt::kraft::kafka::protocol::brokers::BrokerListener;
-use yakt::kraft::kafka::protocol::quorum::{
+use yakt::internal::kafka::protocol::METADATA_TOPIC_ID;
+use yakt::internal::kafka::protocol::batch::{Batch, BatchWriter};
+use yakt::internal::kafka::protocol::brokers::BrokerListener;
+use yakt::internal::kafka::protocol::quorum::{
     FetchPartition, FetchRequest, FetchTopic, FetchedPartition, ReplicaState,
 };
-use yakt::kraft::kafka::protocol::records::{self, LogRecord};
+use yakt::internal::kafka::protocol::records::{self, LogRecord};
 use yakt::metadata::Uuid;
 
 use crate::client::Request;

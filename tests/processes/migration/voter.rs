@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{sleep, spawn};
 use std::time::Duration;
 
-use yakt::kraft::kafka::protocol::batch::{Batch, BatchWriter};
-use yakt::kraft::kafka::protocol::records::{
+use yakt::internal::kafka::protocol::batch::{Batch, BatchWriter};
+use yakt::internal::kafka::protocol::records::{
     FeatureLevelRecord, LogRecord, RegisterBrokerRecord, SnapshotFooterRecord, SnapshotHeaderRecord,
 };
-use yakt::kraft::kafka::protocol::{
+use yakt::internal::kafka::protocol::{
     Header, METADATA_TOPIC_ID, Request, admin, brokers, code, decode_response, election,
     encode_request, quorum,
 };

@@ -4,10 +4,11 @@ use std::fs;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use yakt::env::{TokioEnv, rt};
-use yakt::kraft::kafka::protocol::quorum::DescribeClusterRequest;
-use yakt::kraft::kafka::protocol::security::{SaslAuthenticateRequest, SaslHandshakeRequest};
-use yakt::kraft::kafka::protocol::{code, decode_response, encode_request};
-use yakt::transport::{TlsOptions, Transport};
+use yakt::internal::kafka::protocol::quorum::DescribeClusterRequest;
+use yakt::internal::kafka::protocol::security::{SaslAuthenticateRequest, SaslHandshakeRequest};
+use yakt::internal::kafka::protocol::{code, decode_response, encode_request};
+use yakt::internal::transport::Transport;
+use yakt::transport::TlsOptions;
 
 use super::kafka::listener;
 use super::properties::{AUTHORIZER, PLAIN, STORES, planned};

@@ -7,8 +7,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use yakt::env::TokioEnv;
+use yakt::internal::transport::Transport;
+use yakt::transport::TlsOptions;
 use yakt::transport::authority::{Authority, Key, Validity};
-use yakt::transport::{TlsOptions, Transport};
 
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use yakt::access::Secret;
 use yakt::client::{Connection, Credentials};
 use yakt::env::TokioEnv;
-use yakt::kraft::kafka::protocol::admin::{ConfigQuery, DescribeConfigsRequest};
-use yakt::kraft::kafka::protocol::resource;
+use yakt::internal::kafka::protocol::admin::{ConfigQuery, DescribeConfigsRequest};
+use yakt::internal::kafka::protocol::resource;
 
 use super::{admin, block_on, single, tls, words};
 use crate::cluster::Cluster;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::Crowd;
 use crate::check::exemptions::DISTURBED_FAILOVER;

@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use yakt::app::EventPosition;
 use yakt::env::rt;
-use yakt::raft::NodeId;
+use yakt::internal::sync::Mutex;
+use yakt::node::NodeId;
 use yakt::remote::ClientError;
-use yakt::sync::Mutex;
 
 use super::answers::{FOLLOW, PROPOSE, QUERY, STALE_QUERY, Timeline, UNREADABLE, remote_as};
 use super::program::{Called, Caller, Connect, Program};

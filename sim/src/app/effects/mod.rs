@@ -14,7 +14,7 @@ use std::time::Duration;
 use proptest::strategy::Strategy;
 use serde_json::Value;
 use yakt::app::{EffectId, Effects};
-use yakt::machine::Inspect;
+use yakt::internal::machine::Inspect;
 use yakt::node::Node;
 
 use super::mistake::Checked;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use axum::Router;
 use serde_json::Value;
 use yakt::app::{EventPosition, Events, event_router};
-use yakt::machine::Inspect;
+use yakt::internal::machine::Inspect;
 use yakt::node::Node;
 use yakt::remote::{ClientError, Subscription};
 

@@ -19,7 +19,7 @@ use crate::record::{UNDECIDED, Violation};
 mod search;
 
 /// The sequential behaviour of one object.
-pub trait Model {
+pub(crate) trait Model {
     /// The state of the object between two operations.
     type State: Clone + Ord + Debug + Default;
     /// An operation with its outcome.
@@ -47,7 +47,7 @@ pub trait Model {
 
 /// One operation of a history.
 #[derive(Clone, Debug)]
-pub struct Timed<O> {
+pub(crate) struct Timed<O> {
     /// The id of the operation, which the caller chooses.
     pub id: usize,
     /// The operation and its answer.
@@ -60,7 +60,7 @@ pub struct Timed<O> {
 
 /// The result of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SearchResult {
+pub(crate) enum SearchResult {
     /// An order of the operations explains every answer.
     Linearizable,
     /// No order explains every answer.
@@ -100,7 +100,7 @@ impl From<Contradiction> for Violation {
 ///
 /// A hasty search of the likely orders comes first. Only the thorough one can prove a history
 /// illegal.
-pub fn check<M: Model>(history: &[Timed<M::Operation>]) -> SearchResult {
+pub(crate) fn check<M: Model>(history: &[Timed<M::Operation>]) -> SearchResult {
     let has_unanswered = history.iter().any(|timed| timed.ended.is_none());
     if has_unanswered && search::<M>(history, Pace::Hasty) == SearchResult::Linearizable {
         return SearchResult::Linearizable;
@@ -115,7 +115,10 @@ pub fn check<M: Model>(history: &[Timed<M::Operation>]) -> SearchResult {
 ///
 /// The answer that no order explains. A search that reaches its limit also returns an error,
 /// because it proves nothing. That error [is undecided](Violation::is_undecided), and fails no run.
-pub fn explain<M: Model>(name: &str, history: &[Timed<M::Operation>]) -> Result<(), Contradiction> {
+pub(crate) fn explain<M: Model>(
+    name: &str,
+    history: &[Timed<M::Operation>],
+) -> Result<(), Contradiction> {
     let calls = history.len();
     match check::<M>(history) {
         SearchResult::Linearizable => Ok(()),

@@ -7,8 +7,8 @@
 //!   are those of one log entry. Their roles agree with that, and no position is ahead of a disk.
 
 use serde::Deserialize;
-use yakt::node::{ClusterStatus, MemberStatus, Role};
-use yakt::raft::{EntryId, NodeId};
+use yakt::internal::raft::EntryId;
+use yakt::node::{ClusterStatus, MemberStatus, NodeId, Role};
 
 use super::{Checked, MemberCheck, Membership, Order, ensure, may_vote, votes};
 use crate::check::operators::span;

@@ -10,7 +10,8 @@
 
 use std::iter::successors;
 
-use yakt::raft::{EntryId, NodeId};
+use yakt::internal::raft::EntryId;
+use yakt::node::NodeId;
 
 use super::{Checked, Entry, MemberCheck, Membership, Order, ensure, may_vote};
 use crate::check::facts::Facts;

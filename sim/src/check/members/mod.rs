@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hyper::Method;
 use openraft::EntryPayload;
-use yakt::node::NodeOptions;
-use yakt::raft::observe::Step;
-use yakt::raft::{EntryId, LogEntry, NodeId, Peer};
+use yakt::internal::raft::observe::Step;
+use yakt::internal::raft::{EntryId, LogEntry, Peer};
+use yakt::node::{NodeId, NodeOptions};
 
 use super::facts::Facts;
 use super::operators::removed_by;

@@ -1,7 +1,7 @@
 //! Histories that break each rule. Entry `K` is appended and committed in second `K`.
 
 use serde_json::{Value, json};
-use yakt::raft::observe::Message;
+use yakt::internal::raft::observe::Message;
 
 use super::Order::{Promotion, Removal, Transfer};
 use super::*;

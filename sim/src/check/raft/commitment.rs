@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::iter;
 
-use yakt::raft::{EntryId, Membership, NodeId, Term};
+use yakt::internal::raft::{EntryId, Membership};
+use yakt::node::{NodeId, Term};
 
 use super::super::liveness::is_unrecoverable;
 use super::{Checked, Committed, HISTORY, RaftCheck, Voters, ensure, voter_sets};
@@ -18,7 +19,7 @@ impl RaftCheck {
     /// decrease within a log (Raft §5.4). If such memberships counted, the log of one deposed
     /// leader could make a cluster seem unrecoverable, although all voters have their disks.
     #[must_use]
-    pub fn voters(&self) -> Vec<BTreeSet<NodeId>> {
+    pub(crate) fn voters(&self) -> Vec<BTreeSet<NodeId>> {
         let last = self.committed.last_key_value();
         let (committed, leader) =
             last.map_or((0, None), |(index, last)| (*index, Some(last.entry.leader_id)));
@@ -35,7 +36,11 @@ impl RaftCheck {
     /// and nodes in `replaced` lost theirs. A node with a replaced disk counts again when the new
     /// disk has a part of the log, because only members receive the log.
     #[must_use]
-    pub fn is_unrecoverable(&self, rotten: &BTreeSet<NodeId>, replaced: &BTreeSet<NodeId>) -> bool {
+    pub(crate) fn is_unrecoverable(
+        &self,
+        rotten: &BTreeSet<NodeId>,
+        replaced: &BTreeSet<NodeId>,
+    ) -> bool {
         let has_nothing = |id: &&NodeId| {
             self.nodes
                 .get(id)
@@ -58,18 +63,12 @@ impl RaftCheck {
         before.into_iter().find(|voters| is_committed(voters.entry))
     }
 
-    /// The highest index that a node reported as committed.
-    #[must_use]
-    pub fn committed(&self) -> Option<u64> {
-        self.committed.last_key_value().map(|(index, _)| *index)
-    }
-
     /// `node` learned that the log is committed up to `id`.
     ///
     /// # Errors
     ///
     /// The broken guarantee.
-    pub fn committed_at(&mut self, node: NodeId, id: EntryId) -> Checked {
+    pub(crate) fn committed_at(&mut self, node: NodeId, id: EntryId) -> Checked {
         let known = self.nodes.entry(node).or_default();
         ensure(known.committed <= Some(id.index), || {
             format!(
@@ -159,7 +158,7 @@ impl RaftCheck {
     /// # Errors
     ///
     /// The broken guarantee.
-    pub fn applied(&mut self, node: NodeId, id: EntryId) -> Checked {
+    pub(crate) fn applied(&mut self, node: NodeId, id: EntryId) -> Checked {
         let known = self.nodes.entry(node).or_default();
         if let Some(applied) = known.applied.filter(|applied| applied.index + 1 != id.index) {
             return Err(format!("monotony: node {node} applies {id} after {applied}"));
@@ -191,7 +190,12 @@ impl RaftCheck {
     /// # Errors
     ///
     /// The broken guarantee.
-    pub fn installed_members(&self, node: NodeId, last: EntryId, members: &Membership) -> Checked {
+    pub(crate) fn installed_members(
+        &self,
+        node: NodeId,
+        last: EntryId,
+        members: &Membership,
+    ) -> Checked {
         let given = (members.log_id(), voter_sets(members.membership()));
         let known = self.voters_up_to(last.index, None);
         let known = known.map(|voters| (Some(voters.entry), voters.sets.clone()));
@@ -215,7 +219,7 @@ impl RaftCheck {
     /// # Errors
     ///
     /// The broken guarantee.
-    pub fn installed(&mut self, node: NodeId, last: EntryId) -> Checked {
+    pub(crate) fn installed(&mut self, node: NodeId, last: EntryId) -> Checked {
         let applied = self.nodes.get(&node).and_then(|known| known.applied);
         if let Some(applied) = applied.filter(|applied| !self.may_precede(*applied, last)) {
             return Err(format!(

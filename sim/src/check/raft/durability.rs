@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use yakt::raft::observe::{Recovered, Stored};
-use yakt::raft::{Ballot, EntryId, NodeId};
+use yakt::internal::raft::observe::{Recovered, Stored};
+use yakt::internal::raft::{Ballot, EntryId};
+use yakt::node::NodeId;
 
 use super::log::Log;
 use super::{Checked, Committed, Known, RaftCheck, Voters, ensure, rank};
@@ -27,14 +28,14 @@ impl RaftCheck {
     }
 
     /// The disk of `node` was lost with all its contents.
-    pub fn disk_lost(&mut self, node: NodeId) {
+    pub(crate) fn disk_lost(&mut self, node: NodeId) {
         if let Some(known) = self.nodes.remove(&node) {
             self.lost.entry(node).or_insert(known.disk);
         }
     }
 
     /// The data directory of `node` was rolled back to an earlier state.
-    pub fn relapsed(&mut self, node: NodeId) {
+    pub(crate) fn relapsed(&mut self, node: NodeId) {
         if let Some(known) = self.nodes.remove(&node) {
             self.relapsed.insert(node, known);
         }
@@ -42,7 +43,7 @@ impl RaftCheck {
 
     /// Whether the history may have forked, because nodes lost more data than Raft tolerates.
     #[must_use]
-    pub fn has_forked(&self) -> bool {
+    pub(crate) fn has_forked(&self) -> bool {
         self.fork.is_some()
     }
 
@@ -93,7 +94,7 @@ impl RaftCheck {
     /// # Errors
     ///
     /// The broken guarantee.
-    pub fn recovered(&mut self, node: NodeId, found: &Recovered) -> Checked {
+    pub(crate) fn recovered(&mut self, node: NodeId, found: &Recovered) -> Checked {
         let relapsed = self.relapsed.remove(&node);
         let entries = found.entries.iter().map(|entry| (entry.log_id.index, entry.log_id));
         let disk = Log { purged: found.purged, entries: entries.collect() };
@@ -193,7 +194,7 @@ impl RaftCheck {
     /// # Errors
     ///
     /// The broken guarantee.
-    pub fn stored(&mut self, node: NodeId, changes: &[Stored]) -> Checked {
+    pub(crate) fn stored(&mut self, node: NodeId, changes: &[Stored]) -> Checked {
         let known = self.nodes.entry(node).or_default();
         let mut ballots = Vec::new();
         for change in changes {
@@ -246,7 +247,7 @@ impl RaftCheck {
     /// # Errors
     ///
     /// The broken guarantee.
-    pub fn vote_answered(&mut self, node: NodeId, vote: Ballot, granted: bool) -> Checked {
+    pub(crate) fn vote_answered(&mut self, node: NodeId, vote: Ballot, granted: bool) -> Checked {
         let saved = self.nodes.entry(node).or_default().vote;
         ensure(!granted || rank(saved) >= rank(Some(vote)), || {
             format!(

@@ -1,6 +1,7 @@
 //! The votes, and the majority that a leader needs.
 
-use yakt::raft::{Ballot, NodeId};
+use yakt::internal::raft::Ballot;
+use yakt::node::NodeId;
 
 use super::{Checked, RaftCheck, Voters, ensure};
 

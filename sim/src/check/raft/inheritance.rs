@@ -1,7 +1,8 @@
 //! A recovered cluster begins with the whole log of one survivor, which counts as committed.
 
-use yakt::raft::observe::Step;
-use yakt::raft::{EntryId, NodeId};
+use yakt::internal::raft::EntryId;
+use yakt::internal::raft::observe::Step;
+use yakt::node::NodeId;
 
 use super::{Checked, Committed, RaftCheck, Voters, ensure, voter_sets};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use yakt::raft::EntryId;
+use yakt::internal::raft::EntryId;
 
 /// The ids of a log's entries, by index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

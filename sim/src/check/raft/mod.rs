@@ -27,8 +27,8 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::EntryPayload;
-use yakt::raft::wire;
-use yakt::raft::{Ballot, EntryId, LogEntry, NodeId, Peer, Term};
+use yakt::internal::raft::{Ballot, EntryId, LogEntry, Peer, wire};
+use yakt::node::{NodeId, Term};
 
 use self::log::Log;
 use crate::check::exemptions::TRUNCATED_FOR_SNAPSHOT;
@@ -77,7 +77,7 @@ struct Committed {
 
 /// The logs of all nodes, past and present.
 #[derive(Clone, Debug, Default)]
-pub struct RaftCheck {
+pub(crate) struct RaftCheck {
     nodes: BTreeMap<NodeId, Known>,
     leaders: BTreeMap<Term, NodeId>,
     /// For each entry, a digest of its contents and the id of its predecessor.
@@ -109,7 +109,7 @@ type Checked = Result<(), String>;
 /// The message prefix of the rules that are checked even after a fork (see
 /// [`RaftCheck::has_forked`]). The main one: a node must not replace an applied entry, either by
 /// truncating its log or by installing a snapshot.
-pub const HISTORY: &str = "history";
+pub(crate) const HISTORY: &str = "history";
 
 /// The rank of a vote. A vote of a later term ranks higher. Within a term, a vote for an elected
 /// leader ranks higher than a vote for a candidate.
@@ -129,7 +129,7 @@ fn ensure(holds: bool, what: impl FnOnce() -> String) -> Checked {
 impl RaftCheck {
     /// The number of terms that had a leader.
     #[must_use]
-    pub fn leaders(&self) -> u64 {
+    pub(crate) fn leaders(&self) -> u64 {
         self.leaders.len() as u64
     }
 
@@ -140,7 +140,7 @@ impl RaftCheck {
 
     /// The index up to which `node` has purged its log, or 0.
     #[must_use]
-    pub fn purge_point(&self, node: NodeId) -> u64 {
+    pub(crate) fn purge_point(&self, node: NodeId) -> u64 {
         self.nodes.get(&node).and_then(|known| known.memory.purged).map_or(0, |purged| purged.index)
     }
 
@@ -149,7 +149,7 @@ impl RaftCheck {
     /// # Errors
     ///
     /// The broken guarantee.
-    pub fn leads(&mut self, node: NodeId, term: Term) -> Result<bool, String> {
+    pub(crate) fn leads(&mut self, node: NodeId, term: Term) -> Result<bool, String> {
         match self.leaders.entry(term) {
             Entry::Occupied(known) if *known.get() == node => return Ok(false),
             Entry::Occupied(known) => {
@@ -178,7 +178,7 @@ impl RaftCheck {
     /// # Errors
     ///
     /// The broken guarantee.
-    pub fn appended(&mut self, node: NodeId, entries: &[LogEntry]) -> Checked {
+    pub(crate) fn appended(&mut self, node: NodeId, entries: &[LogEntry]) -> Checked {
         for entry in entries {
             let log = &self.nodes.entry(node).or_default().memory;
             let id = entry.log_id;
@@ -250,7 +250,7 @@ impl RaftCheck {
     /// # Errors
     ///
     /// The broken guarantee.
-    pub fn truncated(&mut self, node: NodeId, from: u64) -> Checked {
+    pub(crate) fn truncated(&mut self, node: NodeId, from: u64) -> Checked {
         let known = self.nodes.entry(node).or_default();
         if let Some(applied) = known.applied.filter(|applied| applied.index >= from) {
             return Err(format!(
@@ -285,7 +285,7 @@ impl RaftCheck {
     /// # Errors
     ///
     /// The broken guarantee.
-    pub fn awaits_no_snapshot(&self, node: NodeId) -> Checked {
+    pub(crate) fn awaits_no_snapshot(&self, node: NodeId) -> Checked {
         let range = self.nodes.get(&node).and_then(|known| known.awaits_snapshot);
         ensure(range.is_none(), || {
             format!(
@@ -299,7 +299,7 @@ impl RaftCheck {
     /// # Errors
     ///
     /// The broken guarantee.
-    pub fn purged(&mut self, node: NodeId, upto: EntryId) -> Checked {
+    pub(crate) fn purged(&mut self, node: NodeId, upto: EntryId) -> Checked {
         let known = self.nodes.entry(node).or_default();
         ensure(known.snapshot.is_some_and(|snapshot| snapshot.index >= upto.index), || {
             format!(

@@ -1,9 +1,9 @@
 use std::collections::BTreeSet;
 
 use openraft::vote::RaftLeaderId;
+use yakt::internal::raft::observe::{Recovered, Stored};
+use yakt::internal::raft::{Leader, Payload, SharedProposal};
 use yakt::machine::{Proposal, Timestamp};
-use yakt::raft::observe::{Recovered, Stored};
-use yakt::raft::{Leader, Payload, SharedProposal};
 
 use super::*;
 
@@ -73,13 +73,16 @@ fn a_snapshot_with_other_members_is_caught() {
         let EntryPayload::Membership(membership) = members(index, voters).payload else {
             unreachable!("the entry is a membership");
         };
-        yakt::raft::Membership::new(Some(id(1, index)), membership)
+        yakt::internal::raft::Membership::new(Some(id(1, index)), membership)
     };
-    let installed = |given: yakt::raft::Membership| check.installed_members(3, id(1, 1), &given);
+    let installed =
+        |given: yakt::internal::raft::Membership| check.installed_members(3, id(1, 1), &given);
     assert_eq!(installed(members(0, &[1, 2, 3])), Ok(()));
     assert!(installed(members(0, &[1, 2])).unwrap_err().starts_with("snapshot"));
     assert!(installed(members(1, &[1, 2, 3])).unwrap_err().starts_with("snapshot"));
-    assert!(installed(yakt::raft::Membership::default()).unwrap_err().starts_with("snapshot"));
+    assert!(
+        installed(yakt::internal::raft::Membership::default()).unwrap_err().starts_with("snapshot")
+    );
 }
 
 #[test]

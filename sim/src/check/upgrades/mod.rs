@@ -9,8 +9,10 @@
 
 use std::collections::BTreeMap;
 
-use yakt::machine::{Inspect, Outcome, Timestamp, Version};
-use yakt::raft::{EntryId, LogEntry, NodeId, Reply};
+use yakt::internal::machine::Inspect;
+use yakt::internal::raft::{EntryId, LogEntry, Reply};
+use yakt::machine::{Outcome, Timestamp, Version};
+use yakt::node::NodeId;
 
 pub(crate) use self::programs::Program;
 pub(super) use self::programs::Programs;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use yakt::machine::Version;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 /// The program of a process, and its options about upgrades.
 #[derive(Clone, Copy, Debug)]

@@ -9,7 +9,7 @@
 //! shortly before its append. A process that was slowed down can have asked at any earlier time.
 
 use yakt::machine::Version;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::Activation;
 use super::programs::{Process, Programs};

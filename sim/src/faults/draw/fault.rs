@@ -1,7 +1,7 @@
 //! Generates one fault: its kind, its target and its parameters.
 
 use rand::RngExt;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::{Family, sequences};
 use crate::faults::{Cut, DiskFault, Fault, Loss, Target};

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use rand::RngExt;
-use yakt::raft::NodeId;
-use yakt::raft::config::RaftOptions;
+use yakt::internal::raft::config::RaftOptions;
+use yakt::node::NodeId;
 
 use self::fault::ClusterInfo;
 pub(crate) use self::upgrade::{UPGRADE, draw_upgrade, is_upgrade, vary_upgrade};

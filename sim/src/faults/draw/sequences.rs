@@ -2,7 +2,7 @@
 //!
 //! Each sequence was added because a planted bug was not found without it (see `sim/bugs`).
 
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use crate::faults::{Cut, Fault, Loss, Target};
 use crate::record::steps::StepKind;

@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use yakt::env::rt;
-use yakt::raft::NodeId;
-use yakt::raft::config::RaftOptions;
+use yakt::internal::raft::config::RaftOptions;
+use yakt::internal::sync::Mutex;
+use yakt::node::NodeId;
 use yakt::recovery::Backup;
-use yakt::sync::Mutex;
 
 use super::operator::Operator;
 use super::{Schedule, Settings, Target};

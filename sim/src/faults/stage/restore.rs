@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use yakt::Remote;
 use yakt::env::rt;
-use yakt::raft::EntryId;
+use yakt::internal::raft::EntryId;
 use yakt::recovery::Backup;
 
 use super::{MEND_LIMIT, Stage};

@@ -8,9 +8,9 @@
 //!   that a scan of all records finds. The scan cannot find deleted topics. The library's property
 //!   test covers those, by comparing all records with a model.
 
-use yakt::codec;
+use yakt::internal::codec;
+use yakt::internal::metadata::{Audience, Changes};
 use yakt::machine::Timestamp;
-use yakt::metadata::{Audience, Changes};
 
 use crate::metadata::Metadata;
 use crate::world::trace::fnv1a;
@@ -20,7 +20,7 @@ const DIFFS_CHECKED: usize = 8;
 
 /// A state with diffs. This is a trait because the tests need states with wrong diffs, which no
 /// command can produce.
-pub trait Diffs {
+pub(crate) trait Diffs {
     /// See [`Replicated::last_stamp`](yakt::machine::Replicated::last_stamp).
     fn last_stamp(&self) -> Timestamp;
 
@@ -31,7 +31,7 @@ pub trait Diffs {
     /// records.
     fn changed_at(&self) -> Vec<Timestamp>;
 
-    /// See [`State::changes_since`](yakt::metadata::State::changes_since), for a broker.
+    /// See [`State::changes_since`](yakt::internal::metadata::State::changes_since), for a broker.
     fn changes_since(&self, offset: Timestamp) -> Option<Changes>;
 }
 
@@ -59,7 +59,7 @@ impl Diffs for Metadata {
 }
 
 /// A hash of all changes after `since`.
-pub fn hash(state: &impl Diffs, since: Timestamp) -> u64 {
+pub(crate) fn hash(state: &impl Diffs, since: Timestamp) -> u64 {
     // A diff covers at most ten minutes. If a single entry moves cluster time further, no node has
     // a diff.
     let changes = state.changes_since(since);
@@ -73,7 +73,7 @@ pub fn hash(state: &impl Diffs, since: Timestamp) -> u64 {
 /// # Errors
 ///
 /// A diff that shows too few or too many changes.
-pub fn check(state: &impl Diffs) -> Result<(), String> {
+pub(crate) fn check(state: &impl Diffs) -> Result<(), String> {
     let mut stamps = state.changed_at();
     stamps.sort_unstable();
     for stamp in stamps.iter().rev().take(DIFFS_CHECKED) {
@@ -95,7 +95,8 @@ pub fn check(state: &impl Diffs) -> Result<(), String> {
 
 /// The number of changes in `changes` that a scan of all records also finds.
 fn scanned(changes: &Changes) -> usize {
-    use yakt::metadata::{Deleted, Record};
+    use yakt::internal::metadata::Deleted;
+    use yakt::metadata::Record;
     let is_setting = |record: &&Record| {
         matches!(record, Record::Config(_) | Record::FeatureLevel(_) | Record::ProducerIdBlock(_))
     };
@@ -107,7 +108,7 @@ fn scanned(changes: &Changes) -> usize {
 #[cfg(test)]
 mod tests {
     use uuid::Uuid;
-    use yakt::metadata::{Change, CreateTopic, Deleted, DeletedBroker};
+    use yakt::internal::metadata::{Change, CreateTopic, Deleted, DeletedBroker};
 
     use super::*;
 

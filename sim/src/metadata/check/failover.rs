@@ -21,16 +21,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
-use yakt::kraft::kafka::inspect;
-use yakt::kraft::kafka::protocol::batch::Batch;
-use yakt::kraft::kafka::protocol::records::{self as wire, LogRecord};
-use yakt::metadata::{BrokerId, PartitionId, PartitionRecord, Stamped, State};
+use yakt::internal::kafka::inspect;
+use yakt::internal::kafka::protocol::batch::Batch;
+use yakt::internal::kafka::protocol::records::{self as wire, LogRecord};
+use yakt::internal::metadata::State;
+use yakt::metadata::{BrokerId, PartitionId, PartitionRecord, Stamped};
 
 type Key = (Uuid, PartitionId);
 
 /// Remembers the partitions as of the highest index applied on any node.
 #[derive(Clone, Debug, Default)]
-pub struct FailoverCheck {
+pub(crate) struct FailoverCheck {
     /// Whether leaders change the ISRs of their partitions.
     leaders_change_isrs: bool,
     /// Whether the present command has compared logs. That can prove a replica complete.
@@ -51,7 +52,7 @@ type Checked = Result<(), String>;
 impl FailoverCheck {
     /// For a scenario in which leaders change the ISRs of their partitions.
     #[must_use]
-    pub fn with_changing_isrs() -> Self {
+    pub(crate) fn with_changing_isrs() -> Self {
         Self { leaders_change_isrs: true, ..Self::default() }
     }
 
@@ -60,7 +61,7 @@ impl FailoverCheck {
     /// # Errors
     ///
     /// The rule that a partition broke.
-    pub fn applied(&mut self, index: u64, state: &State) -> Checked {
+    pub(crate) fn applied(&mut self, index: u64, state: &State) -> Checked {
         if index <= self.index {
             return Ok(());
         }
@@ -214,10 +215,13 @@ fn check_leadership(
 
 #[cfg(test)]
 mod tests {
+    use yakt::internal::metadata::{
+        Change, CreatePartition, CreateTopic, RegisterBroker, UpdateBroker,
+    };
     use yakt::machine::Machine;
+    use yakt::machine::Timestamp;
     use yakt::metadata::{
-        BrokerStatus, Change, CreatePartition, CreateTopic, LeaderChoice, LeaderEpoch,
-        PartitionEpoch, RackId, RegisterBroker, SecurityProtocol, Timestamp, UpdateBroker,
+        BrokerStatus, LeaderChoice, LeaderEpoch, PartitionEpoch, RackId, SecurityProtocol,
     };
 
     use super::*;

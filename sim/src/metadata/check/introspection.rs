@@ -148,7 +148,7 @@ fn judge(
 /// # Errors
 ///
 /// The first answer that breaks a rule.
-pub fn check(exchanges: &[Exchange]) -> Result<(), Blame> {
+pub(crate) fn check(exchanges: &[Exchange]) -> Result<(), Blame> {
     let mut earlier = Earlier::default();
     for (number, exchange) in exchanges.iter().enumerate() {
         let (Some(connection), Some(Ok(answer))) = (exchange.connection, &exchange.answer) else {

@@ -26,7 +26,7 @@ fn reuses_old_key(exchange: &Exchange) -> bool {
 
 /// Whether `exchange` was refused because its key is still known.
 #[must_use]
-pub fn is_refused(exchange: &Exchange) -> bool {
+pub(crate) fn is_refused(exchange: &Exchange) -> bool {
     matches!(exchange.effect(), Effect::Decided(answer) if answer.body["code"] == "idempotency_key_reused")
 }
 
@@ -35,7 +35,7 @@ pub fn is_refused(exchange: &Exchange) -> bool {
 /// # Errors
 ///
 /// The first key that was forgotten too early or remembered too long.
-pub fn check(exchanges: &[Exchange]) -> Result<(), Blame> {
+pub(crate) fn check(exchanges: &[Exchange]) -> Result<(), Blame> {
     if !exchanges.iter().any(reuses_old_key) {
         return Ok(());
     }

@@ -24,7 +24,7 @@ const TIME_PRECISION: f64 = 2e-6;
 
 /// The numbers of objects at an index, and its cluster time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Amounts {
+pub(crate) struct Amounts {
     /// Topics, partitions and producers.
     pub counts: [usize; 3],
     /// The number of brokers with each status, excluding closed brokers.
@@ -36,7 +36,7 @@ pub struct Amounts {
 impl Amounts {
     /// The numbers of objects in `state`.
     #[must_use]
-    pub fn of(state: &Metadata) -> Self {
+    pub(crate) fn of(state: &Metadata) -> Self {
         let mut brokers = BTreeMap::new();
         for broker in state.brokers() {
             *brokers.entry(broker.fields.broker_status).or_default() += 1;
@@ -120,7 +120,7 @@ fn judge(
 /// # Errors
 ///
 /// The first wrong answer.
-pub fn check(
+pub(crate) fn check(
     exchanges: &[Exchange],
     facts: &Facts,
     amounts: &BTreeMap<u64, Amounts>,

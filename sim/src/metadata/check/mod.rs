@@ -16,10 +16,11 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::{Mutex, PoisonError};
 
-use yakt::kraft::kafka::inspect::{self, Proposed};
-use yakt::machine::{Inspect, Timestamp};
-use yakt::metadata::{KafkaChange, Phase, State};
-use yakt::raft::{LogEntry, Reply};
+use yakt::internal::kafka::inspect::{self, Proposed};
+use yakt::internal::machine::Inspect;
+use yakt::internal::metadata::{KafkaChange, Phase, State};
+use yakt::internal::raft::{LogEntry, Reply};
+use yakt::machine::Timestamp;
 
 use self::failover::FailoverCheck;
 use self::metrics::Amounts;
@@ -34,17 +35,17 @@ use crate::record::Violation;
 use crate::record::exchanges::Exchange;
 use crate::record::exemptions::runs;
 
-pub mod changes;
-pub mod clients;
-pub mod failover;
-pub mod introspection;
-pub mod keys;
-pub mod metrics;
-pub mod mgmt;
-pub mod objects;
-pub mod placement;
-pub mod producers;
-pub mod sessions;
+pub(crate) mod changes;
+pub(crate) mod clients;
+pub(crate) mod failover;
+pub(crate) mod introspection;
+pub(crate) mod keys;
+pub(crate) mod metrics;
+pub(crate) mod mgmt;
+pub(crate) mod objects;
+pub(crate) mod placement;
+pub(crate) mod producers;
+pub(crate) mod sessions;
 
 /// The checkers that need the disks and the requests of one kind of brokers.
 pub(super) trait BrokerJudge: Any + Debug + Send {
@@ -87,7 +88,7 @@ pub(super) fn with_oracle<T>(cluster: &Cluster, work: impl FnOnce(&mut Oracle) -
 
 /// Judges one run of the metadata service.
 #[derive(Debug, Default)]
-pub struct MetadataJudge {
+pub(crate) struct MetadataJudge {
     failover: FailoverCheck,
     oracle: Oracle,
     /// The lock only keeps the auto traits of the released type.
@@ -116,7 +117,7 @@ impl MetadataJudge {
 
     /// For a scenario whose brokers change the ISRs of the partitions that they lead.
     #[must_use]
-    pub fn with_changing_isrs() -> Self {
+    pub(crate) fn with_changing_isrs() -> Self {
         Self { failover: FailoverCheck::with_changing_isrs(), ..Self::default() }
     }
 }

@@ -13,7 +13,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use yakt::metadata::limits::REPLICAS_MAX;
+use yakt::internal::metadata::REPLICAS_MAX;
 
 use super::objects::Histories;
 use crate::record::Blame;
@@ -135,7 +135,7 @@ impl Asked {
 /// # Errors
 ///
 /// The first partition that is not as requested.
-pub fn check(exchanges: &[Exchange], brokers: &Histories) -> Result<(), Blame> {
+pub(crate) fn check(exchanges: &[Exchange], brokers: &Histories) -> Result<(), Blame> {
     for (number, exchange) in exchanges.iter().enumerate() {
         let is_creation = exchange.path() == "/create_partition";
         if !is_creation || exchange.request.refusal.is_some() {

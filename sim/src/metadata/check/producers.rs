@@ -31,7 +31,7 @@ fn is_registration(exchange: &Exchange) -> bool {
 /// # Errors
 ///
 /// The first contradiction.
-pub fn check(exchanges: &[Exchange]) -> Result<(), Contradiction> {
+pub(crate) fn check(exchanges: &[Exchange]) -> Result<(), Contradiction> {
     let mut ids: BTreeMap<u64, (usize, String)> = BTreeMap::new();
     let all = || exchanges.iter().enumerate().filter(|(_, exchange)| is_registration(exchange));
     for (number, exchange) in all() {

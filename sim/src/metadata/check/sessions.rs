@@ -86,7 +86,7 @@ impl Session {
 /// # Errors
 ///
 /// The first read that shows an older state than a read before it.
-pub fn check(exchanges: &[Exchange]) -> Result<(), Blame> {
+pub(crate) fn check(exchanges: &[Exchange]) -> Result<(), Blame> {
     let mut sessions: BTreeMap<u64, Session> = BTreeMap::new();
     // Other clients than those of `swarm` delete topics, and the model judges their reads.
     let objects_last = runs(OBJECTS);

@@ -2,7 +2,7 @@
 //! `fleet`.
 
 /// Points that no run reaches. Each entry is a suffix of the point's name, and the reason.
-pub const EXCEPTIONS: &[(&str, &str)] = &[
+pub(crate) const EXCEPTIONS: &[(&str, &str)] = &[
     ("GET /docs is asked", "a page for people, which is the same in every node"),
     ("GET /docs answers 200", "see above"),
     ("GET / is asked", "the console, a page for people, which is the same in every node"),
@@ -95,7 +95,7 @@ pub(super) const ELSEWHERE: &[&str] = &[
 
 /// Name prefixes of the points that only the scenario `fleet` reaches. It also sends every
 /// `validateOnly`.
-pub const FLEET: &[&str] = &[
+pub(crate) const FLEET: &[&str] = &[
     "POST /broker_heartbeat",
     "POST /alter_partition",
     "POST /elect_leaders",

@@ -17,21 +17,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use serde_json::Value;
-use yakt::kraft::http::openapi;
-use yakt::metadata::RejectionCode;
+use yakt::internal::kraft::openapi;
+use yakt::internal::metadata::RejectionCode;
 
 use crate::record::Blame;
 use crate::record::exchanges::Exchange;
 
 mod lists;
 
-pub use self::lists::{EXCEPTIONS, FLEET};
+pub(crate) use self::lists::{EXCEPTIONS, FLEET};
 
 /// Number of `swarm` seeds within which every point of `swarm` must be reached.
 pub const SEEDS: u64 = 400;
 
 /// Number of `fleet` seeds within which every point of `fleet` must be reached.
-pub const FLEET_SEEDS: u64 = 200;
+pub(crate) const FLEET_SEEDS: u64 = 200;
 
 /// The state machine's rejection codes with status 400 that are counted per operation: see
 /// `RejectionKind::Invalid`.
@@ -280,7 +280,7 @@ impl Operation {
 
 /// The points that `exchanges` reach.
 #[must_use]
-pub fn reached(exchanges: &[Exchange]) -> BTreeSet<String> {
+pub(crate) fn reached(exchanges: &[Exchange]) -> BTreeSet<String> {
     let mut reached = BTreeSet::new();
     for exchange in exchanges {
         let method = exchange.request.method.as_str();
@@ -310,7 +310,7 @@ pub fn reached(exchanges: &[Exchange]) -> BTreeSet<String> {
 /// # Errors
 ///
 /// The first success with another status.
-pub fn check(exchanges: &[Exchange]) -> Result<(), Blame> {
+pub(crate) fn check(exchanges: &[Exchange]) -> Result<(), Blame> {
     for (number, exchange) in exchanges.iter().enumerate() {
         let operation = POINTS.operation(exchange.request.method.as_str(), exchange.path());
         let (Some((operation, _)), Some(Ok(answer))) = (operation, &exchange.answer) else {
@@ -333,13 +333,13 @@ pub fn check(exchanges: &[Exchange]) -> Result<(), Blame> {
 
 /// The points that a sweep of `seeds` seeds of `swarm` must reach.
 #[must_use]
-pub fn due_in_swarm(seeds: u64) -> Vec<String> {
+pub(crate) fn due_in_swarm(seeds: u64) -> Vec<String> {
     if seeds < SEEDS { Vec::new() } else { due(|point| !is_of_fleet(point)) }
 }
 
 /// The points that a sweep of `seeds` seeds of `fleet` must reach.
 #[must_use]
-pub fn due_in_fleet(seeds: u64) -> Vec<String> {
+pub(crate) fn due_in_fleet(seeds: u64) -> Vec<String> {
     if seeds < FLEET_SEEDS { Vec::new() } else { due(is_of_fleet) }
 }
 

@@ -14,11 +14,11 @@ use tokio::sync::{Notify, watch};
 use yakt::api::{AlterPartitionRequest, RegisterBrokerRequest, Replicas};
 use yakt::client::{BrokerSession, Client, ClientError, Event, SessionState};
 use yakt::env::{Env, Listener, rt};
+use yakt::internal::sync::Mutex;
+use yakt::machine::Timestamp;
 use yakt::metadata::{
-    BrokerId, BrokerRef, ConfigResource, Record, RecordOffset, RegisterBrokerRecord, Timestamp,
-    Uuid,
+    BrokerId, BrokerRef, ConfigResource, Record, RecordOffset, RegisterBrokerRecord, Uuid,
 };
-use yakt::sync::Mutex;
 
 use super::log::{Entry, Log};
 use super::partition::{Leading, Roles};

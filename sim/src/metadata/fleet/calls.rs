@@ -7,7 +7,8 @@
 //! Requests that could harm a partition target *scratch topics*, to which no producer writes.
 
 use serde_json::{Value, json};
-use yakt::metadata::{PartitionId, PartitionRecord, RegisterBrokerRecord, State, Uuid};
+use yakt::internal::metadata::State;
+use yakt::metadata::{PartitionId, PartitionRecord, RegisterBrokerRecord, Uuid};
 
 use super::plan::{SCRATCH, is_scratch};
 use crate::record::request::{Answer, Request};

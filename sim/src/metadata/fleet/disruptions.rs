@@ -1,7 +1,8 @@
 //! Requests that would keep a fleet from recovering. Only the scenario `mixed` sends them.
 
 use serde_json::{Value, json};
-use yakt::metadata::{State, Uuid};
+use yakt::internal::metadata::State;
+use yakt::metadata::Uuid;
 
 use super::calls::Call;
 use crate::metadata::safety::configure;

@@ -17,9 +17,8 @@ use hyper::StatusCode;
 use yakt::api::{ElectLeadersRequest, ElectionType, PartitionName};
 use yakt::client::Client;
 use yakt::env::rt;
-use yakt::metadata::{
-    BrokerStatus, ConfigResource, PartitionRecord, RegisterBrokerRecord, State, Uuid,
-};
+use yakt::internal::metadata::State;
+use yakt::metadata::{BrokerStatus, ConfigResource, PartitionRecord, RegisterBrokerRecord, Uuid};
 
 use super::broker::{self, SESSION_MILLIS};
 use super::judge::FleetJudge;
@@ -457,7 +456,8 @@ async fn under_short_terms<T>(
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use yakt::metadata::{Stamped, Timestamp, TopicRecord};
+    use yakt::machine::Timestamp;
+    use yakt::metadata::{Stamped, TopicRecord};
 
     use super::super::forged::{KEY, state};
     use super::*;

@@ -1,9 +1,11 @@
 //! Hand-made metadata, partly invalid, to test the checkers.
 
+use yakt::internal::metadata::State;
+use yakt::machine::Timestamp;
 use yakt::metadata::{
     BrokerId, BrokerStatus, Epoch, LeaderEpoch, PartitionEpoch, PartitionId, PartitionRecord,
-    RackId, Record, RecordOffset, RegisterBrokerRecord, SecurityProtocol, Stamped, State,
-    Timestamp, TopicRecord, Uuid,
+    RackId, Record, RecordOffset, RegisterBrokerRecord, SecurityProtocol, Stamped, TopicRecord,
+    Uuid,
 };
 
 use super::session::name;

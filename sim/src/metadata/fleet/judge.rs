@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use yakt::metadata::{BrokerStatus, State, Uuid};
-use yakt::raft::{LogEntry, Reply};
-use yakt::sync::Mutex;
+use yakt::internal::metadata::State;
+use yakt::internal::raft::{LogEntry, Reply};
+use yakt::internal::sync::Mutex;
+use yakt::metadata::{BrokerStatus, Uuid};
 
 use super::broker::Disk;
 use super::plan::is_scratch;

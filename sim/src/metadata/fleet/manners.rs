@@ -2,7 +2,8 @@
 
 use hyper::Method;
 use serde_json::{Map, Value, json};
-use yakt::metadata::{RegisterBrokerRecord, State};
+use yakt::internal::metadata::State;
+use yakt::metadata::RegisterBrokerRecord;
 
 use super::calls::Call;
 use crate::record::request::{Raw, Request};

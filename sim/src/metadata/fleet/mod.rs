@@ -24,8 +24,8 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::watch;
+use yakt::internal::sync::Mutex;
 use yakt::metadata::Uuid;
-use yakt::sync::Mutex;
 
 use self::broker::Disk;
 use self::judge::FleetJudge;
@@ -35,7 +35,6 @@ use super::check::with_judge;
 use super::exemptions::FLEET_END;
 use crate::cluster::Cluster;
 use crate::faults::draw::{Family, Theme};
-use crate::play::scenario::Scenario;
 use crate::record::Violation;
 use crate::record::exemptions::runs;
 
@@ -62,7 +61,7 @@ pub(super) mod wire;
 /// The number of brokers.
 const BROKERS: u32 = 5;
 
-/// One in this many runs of [`POLLING_SCENARIO`] waits for the return of the preferred leaders.
+/// One in this many runs of `polling_fleet` waits for the return of the preferred leaders.
 const BALANCE_EVERY: u64 = 6;
 
 /// The faults of the nodes. Only the last fault of a run may destroy the nodes' data. If a majority
@@ -89,12 +88,6 @@ pub(super) const THEME: Theme = Theme {
     nodes: 3,
     is_varied: false,
 };
-
-/// The scenario in which all brokers watch the metadata.
-pub const SCENARIO: Scenario = super::FLEET;
-
-/// The scenario in which three of the five brokers poll for diffs instead.
-pub const POLLING_SCENARIO: Scenario = super::POLLING_FLEET;
 
 /// A record that a producer or consumer has seen.
 #[derive(Clone, Copy, Debug)]

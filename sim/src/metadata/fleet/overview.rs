@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use yakt::api::{Health, MovePlan};
 use yakt::client::Client;
-use yakt::metadata::{BrokerId, BrokerStatus, PartitionRecord, State};
+use yakt::internal::metadata::State;
+use yakt::metadata::{BrokerId, BrokerStatus, PartitionRecord};
 
 use super::Fleet;
 use crate::check::judge::machine;

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use yakt::metadata::{PartitionRecord, Record, State, Timestamp, Uuid};
+use yakt::internal::metadata::State;
+use yakt::machine::Timestamp;
+use yakt::metadata::{PartitionRecord, Record, Uuid};
 
 use super::wire::Key;
 

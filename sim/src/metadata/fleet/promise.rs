@@ -11,7 +11,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use yakt::metadata::{PartitionRecord, State, Uuid};
+use yakt::internal::metadata::State;
+use yakt::metadata::{PartitionRecord, Uuid};
 
 use super::wire::Key;
 

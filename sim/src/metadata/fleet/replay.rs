@@ -4,10 +4,12 @@
 //! replaying the later records gives the same state. Otherwise, a broker that follows the records
 //! would diverge from the cluster.
 
-use yakt::codec::encode_versioned;
-use yakt::kraft::kafka::inspect;
-use yakt::machine::{Extension, Machine, Snapshot};
-use yakt::metadata::{Incarnation, KafkaChange, State};
+use yakt::internal::codec::encode_versioned;
+use yakt::internal::kafka::inspect;
+use yakt::internal::machine::Extension;
+use yakt::internal::metadata::{KafkaChange, State};
+use yakt::machine::{Machine, Snapshot};
+use yakt::metadata::Incarnation;
 
 use crate::metadata::Metadata;
 
@@ -65,7 +67,9 @@ fn bytes(state: &State) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use yakt::metadata::{Change, CreateTopic, Timestamp, Uuid};
+    use yakt::internal::metadata::{Change, CreateTopic};
+    use yakt::machine::Timestamp;
+    use yakt::metadata::Uuid;
 
     use super::*;
 

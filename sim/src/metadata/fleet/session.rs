@@ -10,8 +10,10 @@ use yakt::api::{
 };
 use yakt::client::{Client, ClientError};
 use yakt::env::rt;
+use yakt::internal::metadata::State;
+use yakt::machine::Timestamp;
 use yakt::metadata::{
-    BrokerId, ConfigResource, PartitionId, Record, RecordOffset, State, Timestamp, TopicName, Uuid,
+    BrokerId, ConfigResource, PartitionId, Record, RecordOffset, TopicName, Uuid,
 };
 
 use super::plan::{Action, PARTITIONS, Planned, SCRATCH};

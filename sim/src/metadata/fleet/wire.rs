@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use yakt::codec::{decode_versioned, encode_versioned};
 use yakt::env::rt;
+use yakt::internal::codec::{decode_versioned, encode_versioned};
 use yakt::metadata::Uuid;
 
 use super::log::{Entry, EpochEnd};

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use yakt::env::rt;
-use yakt::metadata::{JobGoal, Uuid};
+use yakt::internal::metadata::JobGoal;
+use yakt::metadata::Uuid;
 
 use super::Brokers;
 use super::requests::{cordon, set_minimum, steer};

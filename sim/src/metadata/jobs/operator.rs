@@ -8,7 +8,7 @@ use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use serde::{Deserialize, Serialize};
 use yakt::env::rt;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::Brokers;
 use super::requests::{Draw, Kind};

@@ -2,12 +2,13 @@
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{
-    AlterConfigs, AlterPartition, Change, ConfigChange, ConfigOperation, ConfigResource,
-    CreateTopic, IsrMember, JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace,
-    KafkaChange, Layout, RegisterBroker, Timestamp, Uuid,
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::{
+    AlterConfigs, AlterPartition, Change, ConfigChange, ConfigOperation, CreateTopic, IsrMember,
+    JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaChange, Layout, RegisterBroker,
 };
+use yakt::machine::Timestamp;
+use yakt::metadata::{ConfigResource, JobAction, Uuid};
 
 use super::end::{check_balance, check_done, check_ended};
 use crate::metadata::model::jobs::{LISTS, RATES};

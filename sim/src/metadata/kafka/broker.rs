@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use yakt::env::rt;
-use yakt::kraft::kafka::protocol::brokers::{
+use yakt::internal::kafka::protocol::brokers::{
     AllocateProducerIdsRequest, AlterPartitionRequest, AssignReplicasToDirsRequest,
     BrokerHeartbeatRequest, BrokerListener, BrokerRegistrationRequest, BrokerState, Directory,
     DirectoryTopic, IsrChange, IsrTopic,
 };
-use yakt::kraft::kafka::protocol::quorum::PartitionIndex;
-use yakt::kraft::kafka::protocol::{Request, code};
+use yakt::internal::kafka::protocol::quorum::PartitionIndex;
+use yakt::internal::kafka::protocol::{Request, code};
 
 use super::disk::{Disk, Process, stated_directory};
 use super::kraft::{Replica, now};

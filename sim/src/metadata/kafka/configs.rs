@@ -10,8 +10,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use yakt::kraft::kafka::protocol::records::{LogRecord, PartitionRecord};
-use yakt::kraft::kafka::protocol::resource::{BROKER, TOPIC};
+use yakt::internal::kafka::protocol::records::{LogRecord, PartitionRecord};
+use yakt::internal::kafka::protocol::resource::{BROKER, TOPIC};
 
 use super::image::Image;
 use crate::metadata::jobs::is_held_back;
@@ -138,7 +138,7 @@ impl Configs {
 
 #[cfg(test)]
 mod tests {
-    use yakt::kraft::kafka::protocol::records::RemoveTopicRecord;
+    use yakt::internal::kafka::protocol::records::RemoveTopicRecord;
     use yakt::metadata::Uuid;
 
     use super::*;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use yakt::env::rt;
-use yakt::kraft::kafka::protocol::records::PartitionRecord;
+use yakt::internal::kafka::protocol::records::PartitionRecord;
 use yakt::metadata::{self, Uuid};
 
 use super::capacity::Space;

@@ -1,10 +1,9 @@
 //! A simulated node with its listener for brokers.
 
 use yakt::env::Env;
-use yakt::kraft::kafka::{self, KafkaOptions};
-use yakt::metadata::State;
-use yakt::node::{ClusterStatus, NodeOptions, RunError};
-use yakt::raft::NodeId;
+use yakt::internal::kafka::{self, KafkaOptions};
+use yakt::internal::metadata::State;
+use yakt::node::{ClusterStatus, NodeId, NodeOptions, RunError};
 
 use super::kraft;
 use super::release::Release;

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use yakt::kraft::kafka::protocol::records::{
+use yakt::internal::kafka::protocol::records::{
     self as wire, AclRecord, LogRecord, PartitionRecord, RegisterBrokerRecord, ScramRecord,
     TokenRecord,
 };
-use yakt::kraft::kafka::protocol::resource::TOPIC;
-use yakt::kraft::kafka::protocol::security::EntityPart;
-use yakt::metadata::{QuotaEntity, Uuid};
+use yakt::internal::kafka::protocol::resource::TOPIC;
+use yakt::internal::kafka::protocol::security::EntityPart;
+use yakt::internal::metadata::QuotaEntity;
+use yakt::metadata::Uuid;
 
 use crate::metadata::model::Model;
 
@@ -306,7 +307,7 @@ impl Image {
 
 #[cfg(test)]
 mod tests {
-    use yakt::kraft::kafka::protocol::records::{
+    use yakt::internal::kafka::protocol::records::{
         FeatureLevelRecord, RemoveTopicRecord, TopicRecord,
     };
 

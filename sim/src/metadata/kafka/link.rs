@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use yakt::env::{Env, rt};
-use yakt::kraft::kafka::protocol::brokers::BrokerHeartbeatRequest;
-use yakt::kraft::kafka::protocol::{Header, Request, decode_response, encode_request};
-use yakt::transport::{Transport, Wire};
+use yakt::internal::kafka::protocol::brokers::BrokerHeartbeatRequest;
+use yakt::internal::kafka::protocol::{Header, Request, decode_response, encode_request};
+use yakt::internal::transport::{Transport, Wire};
 
 use super::judge::{CLIENT_ID_AT, Caller, Sasl};
 use super::security::{ANONYMOUS, tls};

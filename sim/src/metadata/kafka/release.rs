@@ -1,6 +1,6 @@
 //! The release of Kafka in a run.
 
-use yakt::kraft::kafka::protocol::quorum::FeatureLevels;
+use yakt::internal::kafka::protocol::quorum::FeatureLevels;
 
 /// A release, and the highest levels that its brokers support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

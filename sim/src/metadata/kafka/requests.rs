@@ -1,11 +1,11 @@
 //! Requests with one item, in Kafka's protocol.
 
-use yakt::kraft::kafka::protocol::admin::{
+use yakt::internal::kafka::protocol::admin::{
     AlterPartitionReassignmentsRequest, Assignment, ConfigEdit, CreateTopicsRequest,
     DeleteTopicsRequest, EditedResource, IncrementalAlterConfigsRequest, Move, MovedTopic,
     NamedValue, NewTopic, TopicRef,
 };
-use yakt::kraft::kafka::protocol::controllers::ControllerRegistrationRequest;
+use yakt::internal::kafka::protocol::controllers::ControllerRegistrationRequest;
 
 use super::release::Release;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use hmac::{Hmac, Mac};
 use sha2::Sha512;
 use yakt::access::Secret;
-use yakt::kraft::kafka::protocol::security::ScramUpsertion;
-use yakt::kraft::kafka::{Authorizer, KafkaOptions};
+use yakt::internal::kafka::protocol::security::ScramUpsertion;
+use yakt::internal::kafka::{Authorizer, KafkaOptions};
 use yakt::transport::authority::{Authority, Key, Validity};
 use yakt::transport::{NODE_UNIT, Pem, TlsMode, TlsOptions};
 

@@ -7,9 +7,10 @@
 
 use std::collections::BTreeMap;
 
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{HealChange, JobChange, JobScope};
-use yakt::sync::Mutex;
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::{HealChange, JobChange};
+use yakt::internal::sync::Mutex;
+use yakt::metadata::JobScope;
 
 use super::capacity::{MESSAGE_BYTES, Space};
 use super::disk::{BROKERS, Disk};
@@ -204,7 +205,7 @@ mod tests {
         let (mut judge, mut model) = (HealingJudge::default(), Model::default());
         let (scope, brokers) = (JobScope::DownBroker, [1.try_into().unwrap()].into());
         let start = JobChange::Heal(HealChange::Start { scope, brokers, reason: String::new() });
-        let start = Proposed::Kafka(yakt::metadata::KafkaChange::Job(start));
+        let start = Proposed::Kafka(yakt::internal::metadata::KafkaChange::Job(start));
         assert!(judge.applied(&model, &start, &[]).is_err());
         model.now += u64::from(model.jobs.healing.after_ms) * 1_000;
         assert_eq!(judge.applied(&model, &start, &[]), Ok(()));

@@ -3,7 +3,7 @@
 
 use rand::RngExt;
 use rand::seq::SliceRandom;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::configs::{DEFAULT_RETENTION, ISR_MIN, REMOTE, RETENTION, THREADS, UNCLEAN};
 use super::plan::{

@@ -5,17 +5,17 @@ use std::io;
 use std::sync::Arc;
 
 use yakt::env::{Env, Listener, rt};
-use yakt::kraft::kafka::protocol::admin::{
+use yakt::internal::kafka::protocol::admin::{
     DescribeConfigsRequest, DescribeConfigsResponse, DescribedResource,
 };
-use yakt::kraft::kafka::protocol::batch::BatchWriter;
-use yakt::kraft::kafka::protocol::logs::{
+use yakt::internal::kafka::protocol::batch::BatchWriter;
+use yakt::internal::kafka::protocol::logs::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, FoundOffset, FoundTopic, ListOffsetsRequest,
     ListOffsetsResponse, LogDir, LogFetchRequest, LogFetchResponse, SoughtOffset, StoredLog,
     StoredTopic, TopicBatches,
 };
-use yakt::kraft::kafka::protocol::quorum::FetchedPartition;
-use yakt::kraft::kafka::protocol::{Header, Request, code};
+use yakt::internal::kafka::protocol::quorum::FetchedPartition;
+use yakt::internal::kafka::protocol::{Header, Request, code};
 use yakt::metadata::Uuid;
 
 pub(super) use super::capacity::MESSAGE_BYTES;

@@ -1,10 +1,8 @@
 //! Brokers in the model.
 
 use serde_json::{Value, json};
-use yakt::metadata::{
-    BrokerRef, BrokerStatus, Incarnation, RegisterBroker, Session, UnregisterBroker, UpdateBroker,
-    Uuid,
-};
+use yakt::internal::metadata::{RegisterBroker, Session, UnregisterBroker, UpdateBroker};
+use yakt::metadata::{BrokerRef, BrokerStatus, Incarnation, Uuid};
 
 use super::{Answer, Model, NO_OP, envelope};
 

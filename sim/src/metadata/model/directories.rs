@@ -1,6 +1,7 @@
 //! Log directories in the model: failed, lost and cordoned ones (KIP-858, KIP-1066).
 
-use yakt::metadata::{Incarnation, ReplicaDirectory, Session, Uuid};
+use yakt::internal::metadata::{ReplicaDirectory, Session};
+use yakt::metadata::{Incarnation, Uuid};
 
 use super::ballot::Ballot;
 use super::brokers::Broker;

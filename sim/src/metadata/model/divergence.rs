@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use yakt::metadata::{DivergentFetch, Incarnation, Uuid};
+use yakt::internal::metadata::DivergentFetch;
+use yakt::metadata::{Incarnation, Uuid};
 
 use super::partitions::Partition;
 use super::{Answer, Model};

@@ -1,6 +1,7 @@
 //! Elections and eligible leader replicas in the model, after Kafka's `PartitionChangeBuilder`.
 
-use yakt::metadata::{ElectLeaders, Election, PartitionId, Uuid};
+use yakt::internal::metadata::{ElectLeaders, Election};
+use yakt::metadata::{PartitionId, Uuid};
 
 use super::ballot::Ballot;
 use super::partitions::Partition;

@@ -1,7 +1,7 @@
 //! Features and their levels in the model.
 
 use serde_json::{Value, json};
-use yakt::metadata::{FEATURES, UpdateFeature};
+use yakt::internal::metadata::{FEATURES, UpdateFeature};
 
 use super::{Answer, Model, envelope};
 

@@ -9,12 +9,13 @@ use std::mem::take;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::kraft::kafka::protocol::records::{LogRecord, NoOpRecord};
-use yakt::machine::{IdempotencyKey, Timestamp};
-use yakt::metadata::{
-    BrokerRef, Change, ElectLeaders, Election, ElectionCause, JobChange, KafkaChange, Uuid,
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::kafka::protocol::records::{LogRecord, NoOpRecord};
+use yakt::internal::metadata::{
+    Change, ElectLeaders, Election, ElectionCause, JobChange, KafkaChange,
 };
+use yakt::machine::{IdempotencyKey, Timestamp};
+use yakt::metadata::{BrokerRef, Uuid};
 
 use self::brokers::Broker;
 use self::features::Feature;

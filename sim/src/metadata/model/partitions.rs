@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use yakt::metadata::{
-    AlterPartition, BrokerRef, CreatePartition, Incarnation, IsrMember, LeaderChoice, PartitionId,
-    ReassignPartition, Uuid,
-};
+use yakt::internal::metadata::{AlterPartition, CreatePartition, IsrMember, ReassignPartition};
+use yakt::metadata::{BrokerRef, Incarnation, LeaderChoice, PartitionId, Uuid};
 
 use super::ballot::Ballot;
 use super::{Answer, Model, envelope};

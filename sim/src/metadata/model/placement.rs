@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use yakt::metadata::{Change, CreatePartitions, CreateTopic, Layout, PartitionId, State, Uuid};
+use yakt::internal::metadata::{Change, CreatePartitions, CreateTopic, Layout, State};
+use yakt::metadata::{PartitionId, Uuid};
 
 use super::brokers::Broker;
 use super::{Command, Model, change_in};

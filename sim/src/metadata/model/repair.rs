@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::{
     Change, ChosenLeader, ChosenLeaders, ElectLeaders, Election, ElectionCause, KafkaChange,
-    Revival, Timestamp,
+    Revival,
 };
+use yakt::machine::Timestamp;
 
 use super::marks::FormerPlace;
 use super::partitions::Partition;

@@ -3,11 +3,11 @@
 use std::ops::Range;
 
 use serde_json::{Value, json};
-use yakt::metadata::limits::EPOCH_MAX;
-use yakt::metadata::{
-    AlterConfigs, ConfigChange, ConfigDefinition, ConfigOperation, ConfigResource, ConfigType,
-    Incarnation, RegisterProducer, ResourceName, Uuid,
+use yakt::internal::metadata::{
+    AlterConfigs, ConfigChange, ConfigDefinition, ConfigOperation, ConfigType, EPOCH_MAX,
+    RegisterProducer, ResourceName,
 };
+use yakt::metadata::{ConfigResource, Incarnation, Uuid};
 
 use super::spelling::meaning;
 use super::{Answer, Model, NO_OP, Route, envelope};

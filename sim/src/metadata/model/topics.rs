@@ -1,12 +1,11 @@
 //! Topics in the model.
 
 use serde_json::{Value, json};
-use yakt::kraft::kafka::protocol::records::{LogRecord, RemoveTopicRecord};
-use yakt::metadata::limits::PARTITIONS_CREATED_MAX;
-use yakt::metadata::{
-    BrokerRef, ConfigChange, ConfigOperation, ConfigResource, CreatePartitions, CreateTopic,
-    Layout, Uuid,
+use yakt::internal::kafka::protocol::records::{LogRecord, RemoveTopicRecord};
+use yakt::internal::metadata::{
+    ConfigChange, ConfigOperation, CreatePartitions, CreateTopic, Layout, PARTITIONS_CREATED_MAX,
 };
+use yakt::metadata::{BrokerRef, ConfigResource, Uuid};
 
 use super::kafka::records;
 use super::{Answer, Model, Placed, Route, envelope};

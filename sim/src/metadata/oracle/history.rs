@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{
-    Change, ElectionCause, HistoryEntry, HistoryQuery, KafkaChange, State, Timestamp,
-};
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::{Change, ElectionCause, KafkaChange, State};
+use yakt::machine::Timestamp;
+use yakt::metadata::{HistoryEntry, HistoryQuery};
 
 use super::{Checked, Claim, Logged, Oracle, items, parameter, same};
 use crate::metadata::model::{Model, change_in};

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use yakt::metadata::{
-    AllocateProducerIds, AlterConfigs, AlterPartition, BrokerId, BrokerRef, Change, ConfigChange,
-    ConfigOperation, CreatePartition, CreatePartitions, CreateTopic, ElectLeaders, Election,
-    FEATURES, FeatureRange, Incarnation, IsrMember, Layout, LeaderChoice, ReassignPartition,
-    RegisterBroker, RegisterProducer, ResourceName, Session, UnregisterBroker, UpdateBroker,
-    UpdateFeature, Uuid,
+use yakt::internal::metadata::{
+    AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, ConfigOperation,
+    CreatePartition, CreatePartitions, CreateTopic, ElectLeaders, Election, FEATURES, IsrMember,
+    Layout, ReassignPartition, RegisterBroker, RegisterProducer, ResourceName, Session,
+    UnregisterBroker, UpdateBroker, UpdateFeature,
 };
+use yakt::metadata::{BrokerId, BrokerRef, FeatureRange, Incarnation, LeaderChoice, Uuid};
 
 use super::items;
 use crate::record::exchanges::Exchange;

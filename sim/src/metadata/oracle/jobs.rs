@@ -3,10 +3,11 @@
 use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{
-    HealChange, HealSettings, JobChange, JobGoal, JobPace, KafkaChange, ScopedGoal, Uuid,
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::{
+    HealChange, HealSettings, JobChange, JobGoal, JobPace, KafkaChange, ScopedGoal,
 };
+use yakt::metadata::Uuid;
 
 use super::intent::{field, fields};
 use super::{Checked, Claim, Logged, Oracle, items, parameter, same};

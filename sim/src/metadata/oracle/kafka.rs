@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use yakt::kraft::kafka::protocol::records::{LogRecord, TokenRecord};
+use yakt::internal::kafka::protocol::records::{LogRecord, TokenRecord};
 use yakt::metadata::ResourceType;
 
 use super::{Checked, items, same_items};

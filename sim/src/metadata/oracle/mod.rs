@@ -22,13 +22,12 @@ use std::ops::RangeInclusive;
 
 use hyper::Method;
 use serde_json::{Value, json};
-use yakt::kraft::kafka::inspect::{self, Proposed};
-use yakt::kraft::kafka::protocol::records::LogRecord;
+use yakt::internal::kafka::inspect::{self, Proposed};
+use yakt::internal::kafka::protocol::records::LogRecord;
+use yakt::internal::metadata::{Audience, Batch, Change, Phase, SnapshotKind, State};
+use yakt::internal::raft::{LogEntry, Payload, Reply};
 use yakt::machine::Outcome;
-use yakt::metadata::{
-    Audience, Batch, Change, HistoryEntry, Phase, RecordOffset, SnapshotKind, State,
-};
-use yakt::raft::{LogEntry, Payload, Reply};
+use yakt::metadata::{HistoryEntry, RecordOffset};
 
 pub(super) use self::beliefs::Belief;
 pub(super) use self::intent::is_meant;

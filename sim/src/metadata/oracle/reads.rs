@@ -3,7 +3,8 @@
 use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
-use yakt::metadata::{ConfigResource, ResourceName};
+use yakt::internal::metadata::ResourceName;
+use yakt::metadata::ConfigResource;
 
 use super::intent::broker_in_path;
 use super::{Checked, Claim, Oracle, flatten, items, kafka, parameter, safety, same, same_items};

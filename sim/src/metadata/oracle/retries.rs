@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use hyper::{Method, StatusCode};
 use serde_json::Value;
-use yakt::metadata::RejectionCode;
+use yakt::internal::metadata::RejectionCode;
 
 use super::{Checked, Logged, Oracle, intent, jobs};
 use crate::check::linear::brief;

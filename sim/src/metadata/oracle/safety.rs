@@ -3,8 +3,9 @@
 use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{GuardRailsChange, KafkaChange};
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::KafkaChange;
+use yakt::metadata::GuardRailsChange;
 
 use super::{Checked, Claim, Oracle, intent, items, parameter, same, same_items};
 use crate::check::operators::SLACK_NANOS;

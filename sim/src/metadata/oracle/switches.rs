@@ -2,8 +2,8 @@
 
 use std::ops::RangeInclusive;
 
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{KafkaChange, State, Switch};
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::{KafkaChange, State, Switch};
 
 use super::Oracle;
 use crate::metadata::model::kafka::inherit::Inheritance;

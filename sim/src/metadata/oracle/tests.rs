@@ -1,8 +1,11 @@
 //! Histories that contradict the model.
 
 use hyper::StatusCode;
+use yakt::internal::metadata::{
+    Change, CreateTopic, DeleteTopic, RegisterBroker, UnregisterBroker,
+};
 use yakt::machine::{IdempotencyKey, Timestamp};
-use yakt::metadata::{Change, CreateTopic, DeleteTopic, RegisterBroker, UnregisterBroker, Uuid};
+use yakt::metadata::Uuid;
 
 use super::*;
 use crate::record::request::{self, Request};

@@ -2,7 +2,7 @@
 //! A snapshot in it has the selected objects of one state.
 
 use serde_json::{Value, json};
-use yakt::kraft::kafka::protocol::records::LogRecord;
+use yakt::internal::kafka::protocol::records::LogRecord;
 use yakt::machine::Timestamp;
 
 use super::{Checked, Claim, Logged, Oracle, flatten, items, kafka, parameter, same, same_items};

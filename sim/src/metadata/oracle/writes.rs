@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{
-    BrokerRef, Change, CreatePartitions, CreateTopic, DeleteTopic, KafkaChange, Layout,
-    RegisterBroker, Session, Uuid,
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::{
+    Change, CreatePartitions, CreateTopic, DeleteTopic, KafkaChange, Layout, RegisterBroker,
+    Session,
 };
+use yakt::metadata::{BrokerRef, Uuid};
 
 use super::{Checked, Claim, Logged, Oracle, history, intent, jobs, same};
 use crate::check::facts::Facts;

@@ -9,8 +9,8 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use serde::{Deserialize, Serialize};
-use yakt::metadata::State;
-use yakt::raft::NodeId;
+use yakt::internal::metadata::State;
+use yakt::node::NodeId;
 
 use super::safety;
 use crate::check::judge::machine;

@@ -4,7 +4,8 @@ use hyper::Method;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use serde_json::{Value, json};
-use yakt::metadata::{State, Uuid};
+use yakt::internal::metadata::State;
+use yakt::metadata::Uuid;
 
 use crate::metadata::safety;
 use crate::record::request::Request;
@@ -160,7 +161,7 @@ mod tests {
         let in_takeover = ["freeze_kafka", "hand_back_kafka", "take_over_kafka", "thaw_kafka"];
         // No scenario sends these with keys. They share their code for keys with a takeover.
         let untried = ["confirm_stopped", "retire_signposts"];
-        let document: Value = serde_json::from_str(yakt::kraft::http::openapi()).unwrap();
+        let document: Value = serde_json::from_str(yakt::internal::kraft::openapi()).unwrap();
         let paths = document["paths"].as_object().unwrap().iter();
         let keyed = paths.filter(|(_, it)| it.to_string().contains("\"Idempotency-Key\""));
         let keyed: BTreeSet<_> = keyed.filter_map(|(path, _)| path.split('/').nth(1)).collect();

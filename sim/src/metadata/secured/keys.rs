@@ -8,9 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use yakt::access::{AccessRole, Secret};
-use yakt::node::NodeOptions;
-use yakt::raft::NodeId;
-use yakt::sync::Mutex;
+use yakt::internal::sync::Mutex;
+use yakt::node::{NodeId, NodeOptions};
 use yakt::transport::authority::{Authority, Key, Validity};
 use yakt::transport::{Certificate, NODE_UNIT, Pem, TlsMode, TlsOptions};
 

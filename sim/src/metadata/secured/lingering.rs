@@ -8,8 +8,8 @@ use futures_util::future::join_all;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::oneshot;
 use yakt::env::{Stream, rt};
-use yakt::raft::NodeId;
-use yakt::transport::Transport;
+use yakt::internal::transport::Transport;
+use yakt::node::NodeId;
 
 use super::visits::{Pass, Visitor};
 use crate::record::Violation;

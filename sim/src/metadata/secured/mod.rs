@@ -20,8 +20,7 @@ use futures_util::future::{join, join3};
 use rand::RngExt;
 use yakt::access::{AccessRole, Secret};
 use yakt::env::rt;
-use yakt::node::NodeOptions;
-use yakt::raft::NodeId;
+use yakt::node::{NodeId, NodeOptions};
 use yakt::transport::{NODE_UNIT, TlsMode};
 
 use self::keys::{ADMIN_TOKEN, Keys};

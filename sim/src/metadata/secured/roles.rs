@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use yakt::access::AccessRole;
 use yakt::env::rt;
-use yakt::transport::Transport;
+use yakt::internal::transport::Transport;
 
 use super::visits::{Pass, Visitor};
 use crate::check::spin::LINES_MAX;
@@ -135,7 +135,7 @@ impl Call {
 /// One call for each operation of the API.
 fn draw(rng: &mut SeededRng) -> Vec<Call> {
     let description: Value =
-        serde_json::from_str(yakt::kraft::http::openapi()).expect("it is JSON");
+        serde_json::from_str(yakt::internal::kraft::openapi()).expect("it is JSON");
     let mut calls = Vec::new();
     for (route, operations) in description["paths"].as_object().into_iter().flatten() {
         for (method, _) in operations.as_object().into_iter().flatten() {

@@ -7,7 +7,7 @@ use yakt::access::{AccessRole, Secret};
 use yakt::api::CreateTopicRequest;
 use yakt::client::{Client, ClientError, Credentials};
 use yakt::http::TokenRequest;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 use yakt::transport::TlsOptions;
 
 use super::keys::{ADMIN_TOKEN, Keys};

@@ -2,7 +2,7 @@
 
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
-use yakt::http::BODY_BYTES_MAX;
+use yakt::internal::http::BODY_BYTES_MAX;
 
 use crate::record::request::{Refusal, Refuser, Request};
 

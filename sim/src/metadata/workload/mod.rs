@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use rand::RngExt;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use self::plan::{Action, Operation, Shape};
 pub(super) use self::session::Session;
@@ -19,7 +19,7 @@ use crate::load::{Demand, RUSH_OPERATIONS, STEADY_OPERATIONS, operation};
 use crate::world::rng::{SeededRng, spread};
 
 pub(super) mod bad;
-pub mod plan;
+pub(crate) mod plan;
 mod rare;
 mod request;
 mod session;

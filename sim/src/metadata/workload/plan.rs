@@ -2,7 +2,7 @@
 
 use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use crate::load::operation::{self, LEADER};
 use crate::world::rng::SeededRng;
@@ -168,11 +168,11 @@ pub enum Action {
 
 /// The broker statuses in the HTTP contract, for [`Action::Alter`]. No broker can get the status
 /// `INIT`.
-pub const STATUSES: [&str; 5] = ["INIT", "FENCED", "UNFENCED", "ALIVE", "CLOSED"];
+pub(crate) const STATUSES: [&str; 5] = ["INIT", "FENCED", "UNFENCED", "ALIVE", "CLOSED"];
 
 /// Security protocols, for [`Action::Enlist`] and [`Action::Alter`]. The contract allows any legal
 /// name.
-pub const PROTOCOLS: [&str; 3] = ["PLAINTEXT", "SASL_SSL", "TCP"];
+pub(crate) const PROTOCOLS: [&str; 3] = ["PLAINTEXT", "SASL_SSL", "TCP"];
 
 /// A partition with all fields that a request may set. Brokers are numbers, as in [`Action`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@
 
 use hyper::Method;
 use serde_json::{Map, Value, json};
-use yakt::metadata::limits::TOPIC_NAME_CHARS_MAX;
+use yakt::internal::metadata::TOPIC_NAME_CHARS_MAX;
 
 use super::plan::{Action, Form, PROTOCOLS, Placement, STATUSES};
 use crate::record::request::Request;

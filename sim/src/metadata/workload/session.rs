@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use yakt::env::rt;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::bad::{bad, misrouted, reuse, revive};
 use super::plan::{Action, Form, Look, Operation};

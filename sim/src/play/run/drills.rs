@@ -8,8 +8,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use yakt::env::rt;
-use yakt::node::REQUEST_DEADLINE;
-use yakt::raft::NodeId;
+use yakt::node::{NodeId, REQUEST_DEADLINE};
 
 use super::Run;
 use super::quiet::ANSWER_SLACK;

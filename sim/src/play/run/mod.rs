@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use rand::{Rng, RngExt};
 use yakt::env::rt;
-use yakt::raft::NodeId;
-use yakt::raft::config::RaftOptions;
+use yakt::internal::raft::config::RaftOptions;
+use yakt::node::NodeId;
 
 use crate::check::exemptions::{QUIET_END, ROT_AT_THE_END, SCRIPTED_END};
 use crate::cluster::Cluster;

@@ -27,8 +27,8 @@ use futures_util::future::join_all;
 use hyper::StatusCode;
 use rand::RngExt;
 use yakt::env::rt;
-use yakt::node::{CLOCK_LEAD_MAX, REQUEST_DEADLINE};
-use yakt::raft::NodeId;
+use yakt::internal::node::CLOCK_LEAD_MAX;
+use yakt::node::{NodeId, REQUEST_DEADLINE};
 
 use super::Run;
 use crate::check::exemptions::LATE_CLOCK;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rand::RngExt;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::Run;
 use crate::record::Violation;

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::task::{Poll, Waker};
 
 use rand::Rng;
-use yakt::sync::Mutex;
+use yakt::internal::sync::Mutex;
 
 use super::{DiskIncarnation, FaultKind, SimDisk};
 use crate::world::rng::draw_below;

@@ -30,7 +30,7 @@ use std::time::Duration;
 
 use rand::Rng;
 use yakt::env::DiskSpace;
-use yakt::sync::Mutex;
+use yakt::internal::sync::Mutex;
 
 use crate::world::rng::{SeededRng, draw_below, draw_duration};
 use crate::world::trace::Trace;

@@ -49,7 +49,7 @@ use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use madsim::time::TimeHandle;
-use yakt::sync::Mutex;
+use yakt::internal::sync::Mutex;
 
 use crate::world::rng::{SeededRng, SimRng};
 use crate::world::runtime::SimSleep;
@@ -63,11 +63,9 @@ mod stream;
 mod tests;
 mod topology;
 
+pub(crate) use self::listener::Interface;
 pub(crate) use self::topology::HostName;
-pub use self::{
-    listener::{Interface, SimListener},
-    stream::SimStream,
-};
+pub use self::{listener::SimListener, stream::SimStream};
 
 use self::conn::{Arrival, Conn, Happened, Payload, Reset};
 use self::listener::Backlog;

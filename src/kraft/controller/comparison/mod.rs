@@ -59,10 +59,8 @@ pub(crate) enum Gap {
 
 /// The question for one log of a broker, and its answer so far.
 pub(crate) struct LogQuestion<'a> {
-    #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener reads it"))]
     pub(crate) vacancy: &'a Vacancy,
     /// The answer ignores the messages from this offset on.
-    #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener reads it"))]
     pub(crate) limit: u64,
     pub(crate) answer: Result<LogEnd, Gap>,
 }
@@ -85,7 +83,6 @@ pub(crate) struct Comparer {
 }
 
 impl Comparer {
-    #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls it"))]
     pub(crate) fn read_by(&self, reader: Weak<dyn LogReader>) {
         self.reader.get_or_init(|| reader);
     }

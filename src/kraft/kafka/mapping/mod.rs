@@ -16,7 +16,7 @@ mod replacement;
 /// gives the name. `DEFAULT` gives the subject itself.
 ///
 /// ```
-/// use yakt::kraft::kafka::PrincipalRules;
+/// use yakt::internal::kafka::PrincipalRules;
 ///
 /// let rules: PrincipalRules = "RULE:^CN=([^,]*),OU=staff$/$1/U, DEFAULT".parse()?;
 /// assert_eq!(rules.name("CN=alice,OU=staff").as_deref(), Some("ALICE"));

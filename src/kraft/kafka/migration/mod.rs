@@ -17,8 +17,6 @@
 //! | `pending`, `parse` | Kafka's batches, transactions and records |
 //! | `calls`, `link` | the requests to Kafka's controllers; their connection |
 
-#[cfg_attr(not(feature = "inspect"), allow(unreachable_pub, reason = "tests and fuzzers call it"))]
-#[cfg_attr(not(feature = "cli"), allow(dead_code, unused_imports, reason = "commands call it"))]
 pub mod folder;
 pub(super) mod link;
 

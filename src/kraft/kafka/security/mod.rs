@@ -9,6 +9,6 @@ mod names;
 pub(super) mod scram;
 mod settings;
 
-pub use self::names::{ClientAuth, SaslMechanism, SecurityProtocol};
+pub(crate) use self::names::{ClientAuth, SaslMechanism, SecurityProtocol};
 pub(crate) use self::settings::BrokerAccess;
-pub use self::settings::{ListenerSecurity, SaslLogin};
+pub(crate) use self::settings::{ListenerSecurity, SaslLogin};

@@ -11,13 +11,6 @@ use crate::transport::{JavaRules, TlsOptions, Transport};
 
 /// Makes the listener serve exactly one protocol, whatever the node's other ports do. The node calls
 /// Kafka's controllers with the same protocol and certificates.
-///
-/// ```
-/// use yakt::kraft::kafka::{KafkaOptions, ListenerSecurity, SecurityProtocol};
-///
-/// let mut options = KafkaOptions::new("node-1:9093");
-/// options.security = Some(ListenerSecurity::new(SecurityProtocol::SaslSsl));
-/// ```
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ListenerSecurity {
@@ -42,7 +35,6 @@ pub struct ListenerSecurity {
 
 /// A listener of the brokers, as the file of one of Kafka's controllers describes it.
 #[derive(Clone, Debug)]
-#[cfg_attr(not(feature = "cli"), allow(dead_code, reason = "only the program reads such files"))]
 pub(crate) struct BrokerAccess {
     pub(crate) listener: ListenerName,
     pub(crate) protocol: SecurityProtocol,

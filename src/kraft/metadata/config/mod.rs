@@ -42,7 +42,7 @@ pub(super) use self::controller::is_hidden_setting;
 pub(super) use self::definition::edit_list;
 use self::definition::items;
 pub use self::definition::{ConfigDefinition, ConfigType};
-pub use self::in_force::{ConfigDescription, ConfigSource};
+pub(crate) use self::in_force::{ConfigDescription, ConfigSource};
 pub(crate) use self::kafka::check_metrics_request;
 pub(crate) use self::kafka::is_secret;
 pub(super) use self::kafka::{check_client_configs, check_group_limits, check_readable, is_list};

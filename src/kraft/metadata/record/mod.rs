@@ -32,7 +32,8 @@ mod topic;
 pub use self::broker::{RegisterBrokerRecord, RegistrationChangeBrokerRecord};
 pub(crate) use self::kafka::{ClientConfig, Controllers};
 pub use self::kafka::{ClientResource, KafkaController, RegisteredController};
-pub use self::security::{Acl, QuotaEntity, ScramKeys, ScramMechanism, SecurityRecord};
+pub(crate) use self::security::SecurityRecord;
+pub use self::security::{Acl, QuotaEntity, ScramKeys, ScramMechanism};
 pub use self::setting::{
     ConfigRecord, FeatureLevelRecord, ProducerIdBlockRecord, ProducerIdsRecord,
 };
@@ -117,6 +118,7 @@ pub struct Stamped<F> {
 /// A record of any kind. Cloning one copies a pointer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
+#[non_exhaustive]
 pub enum Record {
     /// A broker.
     RegisterBroker(Arc<Stamped<RegisterBrokerRecord>>),

@@ -61,6 +61,7 @@ impl ScramMechanism {
     pub const ALL: [Self; 2] = [Self::Sha256, Self::Sha512];
 
     /// The keys of `password`. This takes several milliseconds.
+    #[doc(hidden)]
     pub fn derive(self, password: &[u8], salt: Vec<u8>, iterations: u32) -> ScramKeys {
         self.keys(&self.salted(password, &salt, iterations), salt, iterations)
     }

@@ -69,7 +69,7 @@ pub(crate) use self::healing::{Healing, Restraint};
 use self::history::{Draft, History, UncleanElections};
 pub use self::jobs::JobState;
 pub(crate) use self::jobs::{Flight, HeldRate, Jobs, PartitionKey, Side, StoredJob};
-pub use self::kafka::KafkaMode;
+pub(crate) use self::kafka::KafkaMode;
 #[allow(unreachable_pub, reason = "the feature `inspect` exports it")]
 pub use self::kafka::Phase;
 pub(crate) use self::kafka::{Divergence, SealProof, Succession, Tail, seal_end};
@@ -78,7 +78,7 @@ use self::log::Log;
 pub(super) use self::min_isr::MIN_ISR;
 pub(super) use self::notes::Note;
 use self::notes::Notes;
-pub use self::partitions::PartitionTroubles;
+pub(crate) use self::partitions::PartitionTroubles;
 pub(crate) use self::partitions::Row;
 pub(super) use self::partitions::{
     ElectionCounts, LeadClaim, Mark, Partitions, Replicas, Slot, Slots,

@@ -45,7 +45,6 @@ impl State {
         &self.notes.fallbacks
     }
 
-    #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls it"))]
     pub(crate) const fn unreached_nodes(&self) -> &BTreeSet<NodeId> {
         &self.notes.unreached
     }

@@ -1,7 +1,7 @@
 //! Snapshots that are damaged, or contain stamps from the future.
 
 use super::*;
-use crate::codec::{DecodeError, Parts, encode_versioned, encodes_to};
+use crate::codec::{DecodeError, Parts, encode_versioned};
 use crate::machine::Snapshot;
 
 /// The state after it was written and read again.
@@ -10,7 +10,7 @@ pub(super) fn restored(state: &State, now: Timestamp) -> Result<State, DecodeErr
     let mut parts = Parts::of(&bytes)?;
     let restored = State::read(&mut parts, now)?;
     parts.end()?;
-    assert!(encodes_to(&restored.written(), &bytes), "the restored state has other bytes");
+    assert!(encode_versioned(&restored.written()) == bytes, "the restored state has other bytes");
     Ok(restored)
 }
 

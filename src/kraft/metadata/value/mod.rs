@@ -19,7 +19,8 @@ pub use self::id::{
 };
 pub use self::limited::InvalidValue;
 pub use self::session::{FeatureRange, Listener, SessionTimeout};
-pub use self::snapshot_kind::{SnapshotKind, snapshot_kind};
+pub use self::snapshot_kind::SnapshotKind;
+pub(crate) use self::snapshot_kind::snapshot_kind;
 pub use self::text::{
     ConfigName, ConfigValue, FeatureName, Host, ListenerName, Port, RackId, SecurityProtocol,
     TopicName, TopicPattern,

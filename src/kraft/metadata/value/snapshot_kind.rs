@@ -18,7 +18,7 @@ pub enum SnapshotKind {
 /// An offset that is exactly 600 s old gets the current snapshot. An offset that is one microsecond
 /// older gets the complete one. An offset in the future, from a client whose clock is ahead, has
 /// the age zero.
-pub fn snapshot_kind(now: Timestamp, previous: Timestamp) -> SnapshotKind {
+pub(crate) fn snapshot_kind(now: Timestamp, previous: Timestamp) -> SnapshotKind {
     if now.saturating_since(previous) <= CURRENT_SNAPSHOT_AGE_MAX {
         SnapshotKind::Current
     } else {

@@ -37,7 +37,7 @@ pub struct Diff {
 }
 
 /// An iterator over the deleted objects of one kind.
-pub type Deletions = Box<dyn Iterator<Item = Deleted> + Send + Sync>;
+pub(crate) type Deletions = Box<dyn Iterator<Item = Deleted> + Send + Sync>;
 
 /// An object that left the live image.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -40,7 +40,7 @@ pub struct Image<'a> {
 
 /// An iterator over the records of one kind. It owns its contents, so commands can be applied while
 /// it is read.
-pub type Records = Box<dyn Iterator<Item = Record> + Send + Sync>;
+pub(crate) type Records = Box<dyn Iterator<Item = Record> + Send + Sync>;
 
 impl State {
     /// A snapshot of one of the two kinds.

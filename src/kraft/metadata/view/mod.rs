@@ -18,12 +18,11 @@ mod vacancy;
 
 pub use self::batches::Batch;
 pub(crate) use self::census::{Census, Racks};
-pub use self::diff::{
-    Changes, Deleted, DeletedBroker, DeletedPartition, DeletedTopic, Deletions, Diff,
-};
-pub use self::image::{Audience, Image, Records};
-pub use self::kafka::EligibleLeaders;
-pub use self::partition_list::{ListedPartition, PartitionHealth};
+pub use self::diff::{Changes, Deleted, DeletedBroker};
+pub(crate) use self::diff::{DeletedPartition, DeletedTopic, Deletions, Diff};
+pub use self::image::Audience;
+pub(crate) use self::image::{Image, Records};
+pub use self::partition_list::PartitionHealth;
 pub(crate) use self::stop::Forecast;
 pub use self::stop::{EndangeredPartition, StopEffect};
 pub(crate) use self::vacancy::{Mandate, Vacancy};

@@ -111,7 +111,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn alter_healing(
+    pub(crate) async fn alter_healing(
         &self,
         request: AlterHealingRequest,
         options: WriteOptions,

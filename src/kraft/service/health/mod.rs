@@ -28,7 +28,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ReadError`].
-    pub async fn health(&self, consistency: Consistency) -> Result<Health, ReadError> {
+    pub(crate) async fn health(&self, consistency: Consistency) -> Result<Health, ReadError> {
         let deadline = Deadline::from_now();
         let state = &self.read_with_time(consistency).await?.state;
         let inspection = self.planner().inspect(state, PATIENCE.min(deadline.left()));

@@ -117,7 +117,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ReadError`].
-    pub async fn jobs(
+    pub(crate) async fn jobs(
         &self,
         id: Option<u64>,
         consistency: Consistency,
@@ -144,7 +144,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn start_job(
+    pub(crate) async fn start_job(
         &self,
         request: StartJobRequest,
         options: WriteOptions,
@@ -172,7 +172,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn alter_job(
+    pub(crate) async fn alter_job(
         &self,
         request: AlterJobRequest,
         options: WriteOptions,
@@ -191,7 +191,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn cordon_brokers(
+    pub(crate) async fn cordon_brokers(
         &self,
         request: CordonBrokersRequest,
         options: WriteOptions,

@@ -104,7 +104,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// [`RejectionCode::HarmsKafka`] with one obstacle per line. See also [`ServiceError`].
-    pub async fn take_over_kafka(&self, options: WriteOptions) -> Outcome {
+    pub(crate) async fn take_over_kafka(&self, options: WriteOptions) -> Outcome {
         self.grant(MigrationRequest::TakeOver, options).await
     }
 
@@ -113,7 +113,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`take_over_kafka`](Self::take_over_kafka).
-    pub async fn hand_back_kafka(
+    pub(crate) async fn hand_back_kafka(
         &self,
         controllers: Vec<BrokerId>,
         options: WriteOptions,
@@ -127,7 +127,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`take_over_kafka`](Self::take_over_kafka).
-    pub async fn thaw_kafka(&self, options: WriteOptions) -> Outcome {
+    pub(crate) async fn thaw_kafka(&self, options: WriteOptions) -> Outcome {
         self.grant(MigrationRequest::Thaw, options).await
     }
 
@@ -136,7 +136,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`take_over_kafka`](Self::take_over_kafka).
-    pub async fn retire_signposts(
+    pub(crate) async fn retire_signposts(
         &self,
         controllers: Vec<BrokerId>,
         options: WriteOptions,
@@ -195,7 +195,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// [`RejectionCode::NotInControl`] unless YAKt leads or is frozen. See also [`ServiceError`].
-    pub async fn freeze_kafka(
+    pub(crate) async fn freeze_kafka(
         &self,
         controllers: Vec<ExportedController>,
         options: WriteOptions,
@@ -339,7 +339,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Lets the `listener` for Kafka answer questions and guard fencings, while this node leads.
-    #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls it"))]
     pub(crate) fn consult<L: Preflight + FencingGuard + 'static>(&self, listener: Weak<L>) {
         self.0.duties.controller.guard_by(listener.clone());
         self.0.duties.preflight.get_or_init(|| listener);

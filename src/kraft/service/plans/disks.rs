@@ -5,8 +5,6 @@
 //! disks only to 80 GB, so it causes no further job. A drain may fill a disk to 90 GB. If the disk
 //! grows meanwhile, the copy goes on unless it would end above 95 GB.
 
-#![cfg_attr(not(feature = "kafka"), allow(dead_code, reason = "only Kafka's brokers report disks"))]
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 

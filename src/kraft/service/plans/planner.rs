@@ -44,7 +44,6 @@ impl<E: Env> Default for Planner<E> {
 }
 
 impl<E: Env> Planner<E> {
-    #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls it"))]
     pub(crate) fn reach_brokers_by(&self, reach: Weak<dyn Reach>) {
         self.survey.reach.get_or_init(|| Weak::clone(&reach));
         self.volumes.reach.get_or_init(|| reach);
@@ -137,7 +136,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// See [`ServiceError`].
-    pub async fn plan_moves(
+    pub(crate) async fn plan_moves(
         &self,
         drain: &[BrokerId],
         consistency: Consistency,

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::machine::Timestamp;
-use yakt::metadata::{
-    AlterConfigs, AlterPartition, BrokerId, Change, ConfigChange, ConfigOperation, ConfigResource,
-    HealChange, HealSettings, IsrMember, JobAction, JobChange, JobGoal, JobMove, JobOutlook,
-    JobPace, JobScope, KafkaChange, ScopedGoal,
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::{
+    AlterConfigs, AlterPartition, Change, ConfigChange, ConfigOperation, HealChange, HealSettings,
+    IsrMember, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaChange, ScopedGoal,
 };
+use yakt::machine::Timestamp;
+use yakt::metadata::{BrokerId, ConfigResource, JobAction, JobScope};
 
 use super::super::model::jobs::{LISTS, RATES};
 use super::super::plan::session;

@@ -2,16 +2,16 @@
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::kraft::kafka::protocol::records::{LogRecord, PartitionRecord, RegisterBrokerRecord};
-use yakt::machine::Timestamp;
-use yakt::metadata::{
-    AllocateProducerIds, AlterConfigs, AlterPartition, BrokerRef, Change, ClientResource,
-    ConfigChange, ConfigOperation, ConfigResource, CreateTopic, DeleteTopic, ElectLeaders,
-    Election, FeatureRange, Incarnation, IsrMember, KafkaChange, KafkaResource, Layout,
-    ReassignPartition, RegisterBroker, ReplicaDirectory, ScramMechanism, Session, TokenPeriod,
-    UnregisterBroker, UpdateFeature, Uuid,
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::kafka::protocol::records::{LogRecord, PartitionRecord, RegisterBrokerRecord};
+use yakt::internal::metadata::{
+    AllocateProducerIds, AlterConfigs, AlterPartition, Change, ClientResource, ConfigChange,
+    ConfigOperation, CreateTopic, DeleteTopic, ElectLeaders, Election, IsrMember, KafkaChange,
+    KafkaResource, Layout, ReassignPartition, RegisterBroker, ReplicaDirectory, Session,
+    TokenPeriod, UnregisterBroker, UpdateFeature,
 };
+use yakt::machine::Timestamp;
+use yakt::metadata::{BrokerRef, ConfigResource, FeatureRange, Incarnation, ScramMechanism, Uuid};
 
 use super::model::kafka::known_configs::{
     OF_BROKERS, OF_GROUPS, OF_SUBSCRIPTIONS, OF_TOPICS, Sample,

@@ -27,7 +27,7 @@ use crate::record::request::{Answer, Refusal, Refuser};
 
 /// Statistics from a check that found no violation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Judged {
+pub(crate) struct Judged {
     /// The number of operations for which an order was found.
     pub operations: usize,
     /// The number of topics that a client saw although every attempt to create them had an unknown
@@ -46,7 +46,7 @@ struct Keyed {
 /// # Errors
 ///
 /// The first contradiction.
-pub fn check(exchanges: &[Exchange]) -> Result<Judged, Contradiction> {
+pub(crate) fn check(exchanges: &[Exchange]) -> Result<Judged, Contradiction> {
     let mut keyed: BTreeMap<&str, Keyed> = BTreeMap::new();
     let mut histories = Histories::of(exchanges);
     for (number, exchange) in exchanges.iter().enumerate() {

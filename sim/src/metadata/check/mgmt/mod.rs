@@ -28,7 +28,7 @@ use crate::record::exchanges::{Effect, Exchange};
 
 mod poll;
 
-pub use poll::Poll;
+pub(crate) use poll::Poll;
 use poll::is_refused_poll;
 
 /// Largest age of an offset that gets a current snapshot.
@@ -54,7 +54,7 @@ struct Version {
 
 /// Every version of every record that a client received.
 #[derive(Debug, Default)]
-pub struct Versions {
+pub(crate) struct Versions {
     records: BTreeMap<Key, BTreeMap<u64, Version>>,
     /// The objects that changed at each stamp. One change may affect several objects: the fencing
     /// of a broker also changes its partitions.
@@ -168,7 +168,7 @@ impl Versions {
     /// # Errors
     ///
     /// A record that another answer shows differently under the same stamp.
-    pub fn learn(&mut self, answer: &Value) -> Result<(), String> {
+    pub(crate) fn learn(&mut self, answer: &Value) -> Result<(), String> {
         for record in all_records(answer) {
             let Some((key, stamp)) = key(record) else { continue };
             let whole = record["name"] != "RegistrationChangeBrokerRecord";
@@ -299,7 +299,7 @@ impl Versions {
     /// # Errors
     ///
     /// A wrong record.
-    pub fn judge(&self, poll: &Poll<'_>) -> Result<(), String> {
+    pub(crate) fn judge(&self, poll: &Poll<'_>) -> Result<(), String> {
         let Poll { offset, previous, kind, .. } = *poll;
         let age = Duration::from_micros(offset.saturating_sub(previous));
         // An offset was certainly not issued if it lies in the future, or if the request's history
@@ -456,7 +456,10 @@ fn check_real_time(mut events: Vec<Stamped>) -> Result<(), Blame> {
 /// # Errors
 ///
 /// The first broken rule, and the number of the exchange that shows it.
-pub fn check(exchanges: &[Exchange], begun: &dyn Fn(usize) -> Option<u64>) -> Result<(), Blame> {
+pub(crate) fn check(
+    exchanges: &[Exchange],
+    begun: &dyn Fn(usize) -> Option<u64>,
+) -> Result<(), Blame> {
     let mut versions = Versions::default();
     let mut stamped = Vec::new();
     for (number, exchange) in exchanges.iter().enumerate() {

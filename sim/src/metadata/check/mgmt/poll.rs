@@ -8,7 +8,7 @@ use crate::record::exchanges::{Effect, Exchange};
 
 /// An answered poll.
 #[derive(Clone, Copy, Debug)]
-pub struct Poll<'a> {
+pub(crate) struct Poll<'a> {
     pub(super) previous: u64,
     pub(super) offset: u64,
     pub(super) kind: &'a str,
@@ -22,7 +22,7 @@ impl<'a> Poll<'a> {
     /// The poll in `exchange`. `None` if `exchange` is not a poll, or its answer contains no
     /// snapshot or diff.
     #[must_use]
-    pub fn of(exchange: &'a Exchange) -> Option<Self> {
+    pub(crate) fn of(exchange: &'a Exchange) -> Option<Self> {
         let Effect::Decided(answer) = exchange.effect() else { return None };
         let mut parts = exchange.path().trim_start_matches('/').split('/');
         let for_brokers = match parts.next()? {

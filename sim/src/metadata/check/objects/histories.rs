@@ -15,7 +15,7 @@ use crate::record::exchanges::{Effect, Exchange};
 
 /// The history of each object.
 #[derive(Debug, Default)]
-pub struct Histories {
+pub(crate) struct Histories {
     /// By broker id.
     pub brokers: BTreeMap<u64, Vec<Timed<BrokerOperation>>>,
     /// By name.
@@ -29,7 +29,7 @@ pub struct Histories {
 impl Histories {
     /// Creates empty histories, and collects the broker id of each UUID from `exchanges`.
     #[must_use]
-    pub fn of(exchanges: &[Exchange]) -> Self {
+    pub(crate) fn of(exchanges: &[Exchange]) -> Self {
         let mut broker_ids = BTreeMap::new();
         for exchange in exchanges {
             let Some(Ok(answer)) = &exchange.answer else { continue };
@@ -44,7 +44,7 @@ impl Histories {
 
     /// The broker id that `reference` stands for in a request. If `reference` is a UUID, it is also
     /// returned.
-    pub fn broker(&self, reference: &Value) -> Option<(u64, Option<String>)> {
+    pub(crate) fn broker(&self, reference: &Value) -> Option<(u64, Option<String>)> {
         let text = text(reference)?;
         match text.parse() {
             Ok(id) => Some((id, None)),
@@ -53,7 +53,7 @@ impl Histories {
     }
 
     /// The number of topics that exist although no answer says that a client created them.
-    pub fn unknown_effects(&self) -> usize {
+    pub(crate) fn unknown_effects(&self) -> usize {
         let told = |timed: &Timed<TopicOperation>| match (
             &timed.operation.response,
             timed.operation.creates,
@@ -75,7 +75,7 @@ impl Histories {
     /// # Errors
     ///
     /// A listed broker that no client can have registered, and the number of the exchange.
-    pub fn add_lists(&mut self, exchanges: &[Exchange]) -> Result<(), (usize, String)> {
+    pub(crate) fn add_lists(&mut self, exchanges: &[Exchange]) -> Result<(), (usize, String)> {
         for (id, exchange) in exchanges.iter().enumerate() {
             let Some(Ok(answer)) = &exchange.answer else { continue };
             let is_list = exchange.path() == "/get_active_brokers" && answer.status.is_success();
@@ -109,7 +109,7 @@ impl Histories {
     /// In operations with an unknown outcome, clears all ports, hosts, protocols and racks that no
     /// answer shows. Operations that differ only in such values become equal, so the search tries
     /// only one order of them.
-    pub fn forget_unseen_details(&mut self) {
+    pub(crate) fn forget_unseen_details(&mut self) {
         for history in self.brokers.values_mut() {
             let shown = |name: &str| -> BTreeSet<String> {
                 let records = history.iter().filter_map(|timed| match &timed.operation.response {
@@ -155,7 +155,7 @@ impl Histories {
     /// # Errors
     ///
     /// The name of an object that exists although no client can have created it.
-    pub fn add_image(
+    pub(crate) fn add_image(
         &mut self,
         id: usize,
         (begun, ended): (u64, Option<u64>),
@@ -220,7 +220,13 @@ impl Histories {
     /// Adds an operation to the history of its object. `exchange` is the first request of the
     /// operation, and `effect` the result. Stale reads and polls are ignored, because other
     /// checkers judge them.
-    pub fn add(&mut self, id: usize, exchange: &Exchange, effect: Effect<'_>, ended: Option<u64>) {
+    pub(crate) fn add(
+        &mut self,
+        id: usize,
+        exchange: &Exchange,
+        effect: Effect<'_>,
+        ended: Option<u64>,
+    ) {
         let response = match effect {
             Effect::None => return,
             Effect::Unknown => Response::Unknown,

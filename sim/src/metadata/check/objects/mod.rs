@@ -9,11 +9,11 @@ use crate::check::linear::Model;
 
 mod histories;
 
-pub use self::histories::Histories;
+pub(crate) use self::histories::Histories;
 
 /// The response to an operation.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Response {
+pub(crate) enum Response {
     /// It succeeded, with this record.
     Record(Value),
     /// It was refused with this code.
@@ -24,7 +24,7 @@ pub enum Response {
 
 /// The current incarnation of a broker id.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Incarnation {
+pub(crate) struct Incarnation {
     /// `None` until a client has received it.
     uuid: Option<String>,
     epoch: u64,
@@ -53,11 +53,11 @@ impl Details {
 const PROTOCOL: &str = "PLAINTEXT";
 
 /// The model of a broker id.
-pub struct Broker;
+pub(crate) struct Broker;
 
 /// An operation on a broker.
 #[derive(Clone, Debug, PartialEq)]
-pub struct BrokerOperation {
+pub(crate) struct BrokerOperation {
     action: BrokerAction,
     /// The incarnation that the request names. `None` stands for the current one.
     named: Option<String>,
@@ -273,11 +273,11 @@ impl Model for Broker {
 }
 
 /// The model of a topic's name. A name is free, or belongs to one topic forever.
-pub struct Topic;
+pub(crate) struct Topic;
 
 /// An operation on a topic's name.
 #[derive(Clone, Debug, PartialEq)]
-pub struct TopicOperation {
+pub(crate) struct TopicOperation {
     creates: bool,
     response: Response,
 }
@@ -313,11 +313,11 @@ impl Model for Topic {
 
 /// The model of a partition's number in a topic. A number is free, or belongs forever to one
 /// partition, whose replicas never change.
-pub struct Partition;
+pub(crate) struct Partition;
 
 /// An attempt to create a partition, or a read of a partition.
 #[derive(Clone, Debug, PartialEq)]
-pub struct PartitionOperation {
+pub(crate) struct PartitionOperation {
     /// The replicas that an attempt asks for. `None` for a read.
     creates: Option<Vec<u64>>,
     response: Response,

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use yakt::env::rt;
-use yakt::kraft::kafka::protocol::admin::{
+use yakt::internal::kafka::protocol::admin::{
     ElectLeadersRequest, FeatureUpdate, TopicPartitions, UnregisterBrokerRequest,
     UpdateFeaturesRequest,
 };
-use yakt::kraft::kafka::protocol::wire::Field;
-use yakt::kraft::kafka::protocol::{Request, code, resource};
+use yakt::internal::kafka::protocol::wire::Field;
+use yakt::internal::kafka::protocol::{Request, code, resource};
 
 use super::super::kraft::addr;
 use super::super::link::Link;

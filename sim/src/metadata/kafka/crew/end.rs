@@ -10,8 +10,8 @@
 use std::time::Duration;
 
 use yakt::env::rt;
-use yakt::kraft::kafka::protocol::records::PartitionRecord;
-use yakt::kraft::kafka::protocol::resource;
+use yakt::internal::kafka::protocol::records::PartitionRecord;
+use yakt::internal::kafka::protocol::resource;
 
 use super::super::ledger::{DATA, key};
 use super::super::requests;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
 use bytes::Bytes;
-use yakt::kraft::kafka::KafkaOptions;
-use yakt::kraft::kafka::folder::{META_PROPERTIES, Rescue, Source};
-use yakt::metadata::Timestamp;
+use yakt::internal::kafka::KafkaOptions;
+use yakt::internal::kafka::folder::{META_PROPERTIES, Rescue, Source};
+use yakt::machine::Timestamp;
 use yakt::recovery::Backup;
 
 use super::super::kraft::{Position, Replica};

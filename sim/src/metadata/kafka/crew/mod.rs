@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use yakt::env::rt;
-use yakt::sync::Mutex;
+use yakt::internal::sync::Mutex;
 
 use super::configs::Values;
 use super::ledger::{DATA, key};

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use yakt::internal::metadata::State;
+use yakt::internal::raft::{LogEntry, Payload, Reply};
 use yakt::machine::{IDEMPOTENCY_RETENTION, Timestamp};
-use yakt::metadata::State;
-use yakt::raft::{LogEntry, Payload, Reply};
 
 use crate::record::request::Request;
 

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use yakt::kraft::kafka::protocol::batch::Batch;
-use yakt::kraft::kafka::protocol::quorum::Leader;
-use yakt::kraft::kafka::protocol::records::Voter;
+use yakt::internal::kafka::protocol::batch::Batch;
+use yakt::internal::kafka::protocol::quorum::Leader;
+use yakt::internal::kafka::protocol::records::Voter;
 
 use self::keys::Keys;
 use super::disk::BROKERS;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use yakt::kraft::kafka::protocol::batch::BatchWriter;
-use yakt::kraft::kafka::protocol::code;
-use yakt::kraft::kafka::protocol::quorum::{EpochEnd, FetchedPartition, Leader};
-use yakt::kraft::kafka::protocol::records::{
+use yakt::internal::kafka::protocol::batch::BatchWriter;
+use yakt::internal::kafka::protocol::code;
+use yakt::internal::kafka::protocol::quorum::{EpochEnd, FetchedPartition, Leader};
+use yakt::internal::kafka::protocol::records::{
     FeatureLevelRecord, LogRecord, TopicRecord, Voter, VotersRecord,
 };
 

@@ -6,14 +6,15 @@ use std::net::IpAddr;
 use hmac::Hmac;
 use serde_json::json;
 use sha2::{Digest, Sha256, Sha512};
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::kraft::kafka::protocol::records::AclRecord;
-use yakt::kraft::kafka::protocol::security::{
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::kafka::protocol::records::AclRecord;
+use yakt::internal::kafka::protocol::security::{
     AlterClientQuotasRequest, AlterUserScramCredentialsRequest, CreateAclsRequest,
     DeleteAclsRequest, DescribeAclsRequest, EntityPart, QuotaChange, QuotaEntry,
     SaslAuthenticateRequest, SaslHandshakeRequest, ScramUpsertion, acl,
 };
-use yakt::metadata::{Acl, KafkaChange, QuotaEntity, ScramKeys, ScramMechanism};
+use yakt::internal::metadata::{Acl, KafkaChange, QuotaEntity, ScramKeys};
+use yakt::metadata::ScramMechanism;
 
 use super::super::security::{PASSWORD, known_credential, sign};
 use super::case::{Case, Checked, Read, Sasl, Scene, ensure, is_about, range};

@@ -3,21 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::kraft::kafka::protocol::admin::UnregisterBrokerRequest;
-use yakt::kraft::kafka::protocol::brokers::{
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::kafka::protocol::admin::UnregisterBrokerRequest;
+use yakt::internal::kafka::protocol::brokers::{
     AllocateProducerIdsRequest, BrokerHeartbeatRequest, BrokerListener, BrokerRegistrationRequest,
 };
-use yakt::kraft::kafka::protocol::controllers::{
+use yakt::internal::kafka::protocol::controllers::{
     ControllerRegistrationRequest, UnregisterControllerRequest,
 };
-use yakt::kraft::kafka::protocol::quorum::FeatureLevels;
-use yakt::kraft::kafka::protocol::records::LogRecord;
-use yakt::kraft::kafka::protocol::security::acl;
-use yakt::metadata::{
-    AllocateProducerIds, BrokerRef, Change, FeatureName, FeatureRange, Incarnation, KafkaChange,
-    Listener, RegisterBroker, Session, UnregisterBroker, Uuid,
+use yakt::internal::kafka::protocol::quorum::FeatureLevels;
+use yakt::internal::kafka::protocol::records::LogRecord;
+use yakt::internal::kafka::protocol::security::acl;
+use yakt::internal::metadata::{
+    AllocateProducerIds, Change, KafkaChange, RegisterBroker, Session, UnregisterBroker,
 };
+use yakt::metadata::{BrokerRef, FeatureName, FeatureRange, Incarnation, Listener, Uuid};
 
 use super::case::{Case, Checked, Scene, Step, ensure};
 use super::points::error::{self, INVALID_REGISTRATION as INVALID};

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::net::IpAddr;
 
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::kraft::kafka::protocol::Request;
-use yakt::kraft::kafka::protocol::records::{AclRecord, LogRecord};
-use yakt::kraft::kafka::protocol::security::acl;
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::kafka::protocol::Request;
+use yakt::internal::kafka::protocol::records::{AclRecord, LogRecord};
+use yakt::internal::kafka::protocol::security::acl;
 use yakt::metadata::Uuid;
-use yakt::raft::NodeId;
+use yakt::node::NodeId;
 
 use super::super::image::Image;
 use super::super::security::{SUPER_USERS, Setup};

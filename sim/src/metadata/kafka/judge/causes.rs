@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{
-    Change, ChosenLeader, ConfigResource, Election, ElectionCause, HealChange, JobChange,
-    KafkaChange,
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::{
+    Change, ChosenLeader, Election, ElectionCause, HealChange, JobChange, KafkaChange,
 };
+use yakt::metadata::ConfigResource;
 
 use super::case::{Call, Case, Memory, Step};
 use super::dispatch;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use yakt::kraft::kafka::protocol::controllers::{AddRaftVoterRequest, RemoveRaftVoterRequest};
-use yakt::kraft::kafka::protocol::quorum::{
+use yakt::internal::kafka::protocol::controllers::{AddRaftVoterRequest, RemoveRaftVoterRequest};
+use yakt::internal::kafka::protocol::quorum::{
     ApiVersionsRequest, DescribeClusterRequest, DescribeQuorumRequest, FeatureLevels,
     FinalizedFeature, Quorum,
 };
-use yakt::kraft::kafka::protocol::security::acl;
-use yakt::kraft::kafka::protocol::{APIS, Request};
+use yakt::internal::kafka::protocol::security::acl;
+use yakt::internal::kafka::protocol::{APIS, Request};
 use yakt::node::REQUEST_DEADLINE;
 
 use super::case::{Case, Checked, Read, ensure};

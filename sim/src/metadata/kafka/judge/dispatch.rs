@@ -3,10 +3,12 @@
 use std::fmt::Debug;
 use std::net::IpAddr;
 
-use yakt::kraft::kafka::protocol::quorum::{ApiVersionsRequest, EnvelopeRequest, EnvelopeResponse};
-use yakt::kraft::kafka::protocol::security::{Principal, acl};
-use yakt::kraft::kafka::protocol::wire::{Field, Form, Reader};
-use yakt::kraft::kafka::protocol::{
+use yakt::internal::kafka::protocol::quorum::{
+    ApiVersionsRequest, EnvelopeRequest, EnvelopeResponse,
+};
+use yakt::internal::kafka::protocol::security::{Principal, acl};
+use yakt::internal::kafka::protocol::wire::{Field, Form, Reader};
+use yakt::internal::kafka::protocol::{
     APIS, Header, Request, admin, brokers, controllers, decode_response, quorum, reencode,
     security, tokens,
 };

@@ -2,11 +2,11 @@
 
 use std::cmp::Ordering;
 
-use yakt::kraft::kafka::protocol::batch::Batch;
-use yakt::kraft::kafka::protocol::quorum::{
+use yakt::internal::kafka::protocol::batch::Batch;
+use yakt::internal::kafka::protocol::quorum::{
     Chunk, FetchRequest, FetchSnapshotRequest, FetchedPartition, Leader, SnapshotPartition,
 };
-use yakt::kraft::kafka::protocol::security::acl;
+use yakt::internal::kafka::protocol::security::acl;
 use yakt::metadata::Uuid;
 
 use super::case::{Case, Checked, Read, Scene, Step, ensure};

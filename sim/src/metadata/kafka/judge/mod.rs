@@ -18,9 +18,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{KafkaChange, State};
-use yakt::raft::NodeId;
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::{KafkaChange, State};
+use yakt::node::NodeId;
 
 use self::case::{Call, Case, Memory, Step};
 pub(super) use self::case::{Caller, Sasl};

@@ -1,19 +1,20 @@
 //! The requests about ISRs, directories of replicas, elections and moves.
 
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::kraft::kafka::protocol::admin::{
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::kafka::protocol::admin::{
     AlterPartitionReassignmentsRequest, ElectLeadersRequest, ListPartitionReassignmentsRequest,
     Move, TopicResults,
 };
-use yakt::kraft::kafka::protocol::brokers::{
+use yakt::internal::kafka::protocol::brokers::{
     AlterPartitionRequest, AssignReplicasToDirsRequest, IsrChange, IsrResult,
 };
-use yakt::kraft::kafka::protocol::records::{LogRecord, PartitionRecord};
-use yakt::kraft::kafka::protocol::security::acl;
-use yakt::metadata::{
-    AlterPartition, BrokerId, Change, ElectLeaders, Election, IsrMember, KafkaChange, PartitionId,
-    ReassignPartition, RecordOffset, ReplicaDirectory, Uuid,
+use yakt::internal::kafka::protocol::records::{LogRecord, PartitionRecord};
+use yakt::internal::kafka::protocol::security::acl;
+use yakt::internal::metadata::{
+    AlterPartition, Change, ElectLeaders, Election, IsrMember, KafkaChange, ReassignPartition,
+    ReplicaDirectory,
 };
+use yakt::metadata::{BrokerId, PartitionId, RecordOffset, Uuid};
 
 use super::brokers::sender;
 use super::case::{Case, Checked, Read, Scene, Step, ensure};

@@ -1,7 +1,7 @@
 //! The requests and errors that a sweep must reach. The requests come from the product's table, so a
 //! new one is due from its first day.
 
-use yakt::kraft::kafka::protocol::{APIS, Api};
+use yakt::internal::kafka::protocol::{APIS, Api};
 
 /// A sweep of this many seeds must reach every point.
 const SEEDS: u64 = 100;

@@ -2,17 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::kraft::kafka::protocol::admin::{
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::kafka::protocol::admin::{
     AlterConfigsRequest, ConfigEdit, ConfigQuery, DescribeConfigsRequest, EditedResource,
     FeatureUpdate, IncrementalAlterConfigsRequest, UpdateFeaturesRequest,
 };
-use yakt::kraft::kafka::protocol::resource::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
-use yakt::kraft::kafka::protocol::security::acl;
-use yakt::metadata::{
-    ClientResource, ConfigChange, ConfigDefinition, ConfigOperation, ConfigResource, KafkaChange,
-    KafkaResource, ResourceType, UpdateFeature, config_definition, config_definitions,
+use yakt::internal::kafka::protocol::resource::{
+    BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC,
 };
+use yakt::internal::kafka::protocol::security::acl;
+use yakt::internal::metadata::{
+    ClientResource, ConfigChange, ConfigDefinition, ConfigOperation, KafkaChange, KafkaResource,
+    UpdateFeature, config_definition, config_definitions,
+};
+use yakt::metadata::{ConfigResource, ResourceType};
 
 use super::case::{Case, Checked, Read, Scene, ensure};
 use super::points::error::{self, INVALID_CONFIG, INVALID_REQUEST, INVALID_UPDATE_VERSION};

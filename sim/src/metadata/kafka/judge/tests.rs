@@ -1,16 +1,15 @@
 //! Histories that contradict the model.
 
 use serde_json::json;
-use yakt::kraft::kafka::inspect::{self, Proposed};
-use yakt::kraft::kafka::protocol::batch::BatchWriter;
-use yakt::kraft::kafka::protocol::records::LogRecord;
-use yakt::kraft::kafka::protocol::security::{self, acl};
-use yakt::kraft::kafka::protocol::{Header, Request, admin, brokers, encode_request, quorum};
+use yakt::internal::kafka::inspect::{self, Proposed};
+use yakt::internal::kafka::protocol::batch::BatchWriter;
+use yakt::internal::kafka::protocol::records::LogRecord;
+use yakt::internal::kafka::protocol::security::{self, acl};
+use yakt::internal::kafka::protocol::{Header, Request, admin, brokers, encode_request, quorum};
+use yakt::internal::metadata::{Change, KafkaChange, Session, UpdateFeature};
+use yakt::internal::raft::{EntryId, LogEntry, Payload, Reply, SharedProposal};
 use yakt::machine::{Proposal, Timestamp};
-use yakt::metadata::{
-    Change, FeatureRange, Incarnation, KafkaChange, Session, UpdateFeature, Uuid,
-};
-use yakt::raft::{EntryId, LogEntry, Payload, Reply, SharedProposal};
+use yakt::metadata::{FeatureRange, Incarnation, Uuid};
 
 use super::*;
 use crate::metadata::Metadata;

@@ -4,13 +4,13 @@
 //! and takes the real time from the log.
 
 use serde_json::json;
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::kraft::kafka::protocol::records::LogRecord;
-use yakt::kraft::kafka::protocol::security::acl;
-use yakt::kraft::kafka::protocol::tokens::{
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::kafka::protocol::records::LogRecord;
+use yakt::internal::kafka::protocol::security::acl;
+use yakt::internal::kafka::protocol::tokens::{
     CreateDelegationTokenRequest, ExpireDelegationTokenRequest, RenewDelegationTokenRequest,
 };
-use yakt::metadata::{KafkaChange, TokenPeriod};
+use yakt::internal::metadata::{KafkaChange, TokenPeriod};
 
 use super::super::security::{ANONYMOUS, token_password};
 use super::case::{Case, Checked, Scene, Step, ensure};

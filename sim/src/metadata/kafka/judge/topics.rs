@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::kraft::kafka::protocol::admin::{
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::kafka::protocol::admin::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, Growth, NewTopic, TopicRef,
 };
-use yakt::kraft::kafka::protocol::security::acl;
-use yakt::metadata::{BrokerRef, Change, CreatePartitions, CreateTopic, DeleteTopic, Layout, Uuid};
+use yakt::internal::kafka::protocol::security::acl;
+use yakt::internal::metadata::{Change, CreatePartitions, CreateTopic, DeleteTopic, Layout};
+use yakt::metadata::{BrokerRef, Uuid};
 
 use super::case::{Case, Checked, Scene, Step, ensure};
 use super::points::error;

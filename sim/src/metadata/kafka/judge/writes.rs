@@ -8,9 +8,9 @@ use std::fmt::Debug;
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::kraft::kafka::protocol::Request;
-use yakt::metadata::{Change, KafkaChange};
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::kafka::protocol::Request;
+use yakt::internal::metadata::{Change, KafkaChange};
 
 use super::case::{Case, Checked, Scene, Step, ensure};
 use super::points::error;

@@ -2,15 +2,15 @@
 //!
 //! A decision reads the end of the log. The caller holds its answer back until that is committed.
 
-use yakt::kraft::kafka::protocol::brokers::{
+use yakt::internal::kafka::protocol::brokers::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, BrokerHeartbeatRequest,
     BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse,
 };
-use yakt::kraft::kafka::protocol::controllers::ControllerRegistrationRequest;
-use yakt::kraft::kafka::protocol::records::{
+use yakt::internal::kafka::protocol::controllers::ControllerRegistrationRequest;
+use yakt::internal::kafka::protocol::records::{
     self as wire, BrokerChangeRecord, LogRecord, NoOpRecord, TransactionRecord,
 };
-use yakt::kraft::kafka::protocol::{code, resource};
+use yakt::internal::kafka::protocol::{code, resource};
 
 use super::super::configs::ISR_MIN;
 use super::super::requests;

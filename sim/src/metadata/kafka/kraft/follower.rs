@@ -1,7 +1,7 @@
 //! A follower's side of the replication.
 
-use yakt::kraft::kafka::protocol::code;
-use yakt::kraft::kafka::protocol::quorum::{
+use yakt::internal::kafka::protocol::code;
+use yakt::internal::kafka::protocol::quorum::{
     Chunk, Endpoint, EpochEnd, FetchPartition, FetchedPartition, SnapshotId, SnapshotPartition,
 };
 use yakt::sometimes;

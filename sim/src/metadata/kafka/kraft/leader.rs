@@ -2,12 +2,12 @@
 
 use std::cmp::Ordering;
 
-use yakt::kraft::kafka::protocol::code;
-use yakt::kraft::kafka::protocol::quorum::{
+use yakt::internal::kafka::protocol::code;
+use yakt::internal::kafka::protocol::quorum::{
     Chunk, EpochEnd, FetchPartition, FetchedPartition, Quorum, QuorumReplica, SnapshotId,
     SnapshotPartition,
 };
-use yakt::kraft::kafka::protocol::records::{LeaderChangeRecord, LogRecord, Voter};
+use yakt::internal::kafka::protocol::records::{LeaderChangeRecord, LogRecord, Voter};
 use yakt::sometimes;
 
 use super::log::{Position, quorum_records};

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use yakt::kraft::kafka::protocol::batch::{Batch, BatchWriter};
-use yakt::kraft::kafka::protocol::records::{self as wire, LogRecord, Voter};
+use yakt::internal::kafka::protocol::batch::{Batch, BatchWriter};
+use yakt::internal::kafka::protocol::records::{self as wire, LogRecord, Voter};
 
 use super::super::image::Image;
 

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use yakt::env::rt;
-use yakt::kraft::kafka::protocol::records::{self as wire, LogRecord as R};
-use yakt::kraft::kafka::protocol::resource;
-use yakt::kraft::kafka::protocol::security::{EntityPart, acl};
+use yakt::internal::kafka::protocol::records::{self as wire, LogRecord as R};
+use yakt::internal::kafka::protocol::resource;
+use yakt::internal::kafka::protocol::security::{EntityPart, acl};
 
 use super::partitions::config;
 use super::replica::Replica;

@@ -4,16 +4,16 @@
 use std::collections::BTreeSet;
 
 use yakt::env::rt;
-use yakt::kraft::kafka::protocol::admin::{
+use yakt::internal::kafka::protocol::admin::{
     AlterPartitionReassignmentsRequest, EditedResource, ElectLeadersRequest, NewTopic,
 };
-use yakt::kraft::kafka::protocol::brokers::{
+use yakt::internal::kafka::protocol::brokers::{
     AlterPartitionRequest, AssignReplicasToDirsRequest, BrokerState,
 };
-use yakt::kraft::kafka::protocol::records::{
+use yakt::internal::kafka::protocol::records::{
     self as wire, LogRecord, PartitionChangeRecord, PartitionRecord,
 };
-use yakt::kraft::kafka::protocol::{code, resource};
+use yakt::internal::kafka::protocol::{code, resource};
 use yakt::metadata::Uuid;
 
 use super::super::configs::{ISR_MIN, Settings, allows_unclean};

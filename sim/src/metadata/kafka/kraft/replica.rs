@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use yakt::env::rt;
-use yakt::kraft::kafka::protocol::code;
-use yakt::kraft::kafka::protocol::election::{Begin, Candidacy};
-use yakt::kraft::kafka::protocol::quorum::{Endpoint, Leader, QuorumReplica};
-use yakt::kraft::kafka::protocol::records::Voter;
+use yakt::internal::kafka::protocol::code;
+use yakt::internal::kafka::protocol::election::{Begin, Candidacy};
+use yakt::internal::kafka::protocol::quorum::{Endpoint, Leader, QuorumReplica};
+use yakt::internal::kafka::protocol::records::Voter;
 use yakt::metadata::Uuid;
 
 use super::log::{Log, Position};

@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 use rand::RngExt;
-use yakt::kraft::kafka::ID_OFFSET;
-use yakt::kraft::kafka::protocol::quorum::Endpoint;
-use yakt::kraft::kafka::protocol::records::{Levels, Voter};
+use yakt::internal::kafka::ID_OFFSET;
+use yakt::internal::kafka::protocol::quorum::Endpoint;
+use yakt::internal::kafka::protocol::records::{Levels, Voter};
 use yakt::metadata::Uuid;
 
 use super::super::release::{RELEASES, Release};

@@ -7,7 +7,7 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-use yakt::kraft::kafka::protocol::records::{PartitionRecord, RegisterBrokerRecord};
+use yakt::internal::kafka::protocol::records::{PartitionRecord, RegisterBrokerRecord};
 use yakt::metadata::Uuid;
 
 use super::configs::allows_unclean;

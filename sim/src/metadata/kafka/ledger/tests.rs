@@ -1,4 +1,4 @@
-use yakt::kraft::kafka::protocol::resource::BROKER;
+use yakt::internal::kafka::protocol::resource::BROKER;
 
 use super::super::configs::UNCLEAN;
 use super::*;

@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use yakt::env::{Env, Listener, rt};
-use yakt::kraft::kafka::protocol::{
+use yakt::internal::kafka::protocol::{
     Header, METADATA_TOPIC, METADATA_TOPIC_ID, Request, admin, brokers, code, controllers,
     election, quorum,
 };

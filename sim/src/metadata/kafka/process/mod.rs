@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use futures_util::future::{join, join_all};
 use yakt::env::rt;
-use yakt::kraft::kafka::ID_OFFSET;
-use yakt::kraft::kafka::protocol::brokers::BrokerListener;
-use yakt::kraft::kafka::protocol::controllers::ControllerRegistrationRequest;
-use yakt::kraft::kafka::protocol::election::{
+use yakt::internal::kafka::ID_OFFSET;
+use yakt::internal::kafka::protocol::brokers::BrokerListener;
+use yakt::internal::kafka::protocol::controllers::ControllerRegistrationRequest;
+use yakt::internal::kafka::protocol::election::{
     Begin, BeginQuorumEpochRequest, BeginTopic, VoteRequest, VoteTopic,
 };
-use yakt::kraft::kafka::protocol::quorum::{
+use yakt::internal::kafka::protocol::quorum::{
     Endpoint, FetchRequest, FetchSnapshotRequest, FetchTopic, Leader, NodeEndpoint, ReplicaState,
     SnapshotPartition, SnapshotTopic,
 };
-use yakt::kraft::kafka::protocol::records::Voter;
-use yakt::kraft::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID, code};
+use yakt::internal::kafka::protocol::records::Voter;
+use yakt::internal::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID, code};
 
 use super::broker;
 use super::disk::{self, below};

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{BrokerId, ElectionCause, KafkaChange, LogEnd};
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::{ElectionCause, KafkaChange, LogEnd};
+use yakt::metadata::BrokerId;
 
 use super::super::disk::stated_directory;
 use super::super::ledger::key;

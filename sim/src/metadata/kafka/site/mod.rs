@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{Notify, oneshot};
-use yakt::raft::{LogEntry, NodeId, Reply};
-use yakt::sync::Mutex;
+use yakt::internal::raft::{LogEntry, Reply};
+use yakt::internal::sync::Mutex;
+use yakt::node::NodeId;
 
 pub(super) use self::replicas::{Moment, pause};
 pub(super) use super::disk::BROKERS;

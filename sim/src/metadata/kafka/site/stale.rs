@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{KafkaChange, Switch};
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::{KafkaChange, Switch};
 
 use super::super::image::Image;
 use super::BROKERS;
@@ -72,7 +72,7 @@ impl StaleBrokers {
 
 #[cfg(test)]
 mod tests {
-    use yakt::kraft::kafka::protocol::records::{PartitionRecord, RegisterBrokerRecord};
+    use yakt::internal::kafka::protocol::records::{PartitionRecord, RegisterBrokerRecord};
     use yakt::metadata::Uuid;
 
     use super::*;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use yakt::env::rt;
-use yakt::kraft::kafka::protocol::resource;
-use yakt::sync::Mutex;
+use yakt::internal::kafka::protocol::resource;
+use yakt::internal::sync::Mutex;
 
 use super::super::crew::Crew;
 use super::super::kraft::{Replica, Role, host};

@@ -1,7 +1,7 @@
 //! `yakt kafka export` to the addresses of the old controllers, which start again on its files.
 
 use serde_json::Value;
-use yakt::kraft::kafka::folder::Export;
+use yakt::internal::kafka::folder::Export;
 
 use super::super::kraft::{Position, addr, endpoint};
 use super::super::site::Site;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use yakt::kraft::kafka::protocol::{Request, code};
+use yakt::internal::kafka::protocol::{Request, code};
 
 use super::super::kraft::{address, now};
 use super::super::link::Link;

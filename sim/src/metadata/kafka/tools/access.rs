@@ -3,14 +3,14 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use yakt::kraft::kafka::protocol::quorum::EnvelopeRequest;
-use yakt::kraft::kafka::protocol::records::TokenRecord;
-use yakt::kraft::kafka::protocol::security::{
+use yakt::internal::kafka::protocol::quorum::EnvelopeRequest;
+use yakt::internal::kafka::protocol::records::TokenRecord;
+use yakt::internal::kafka::protocol::security::{
     AclBinding, AlterClientQuotasRequest, AlterUserScramCredentialsRequest, CreateAclsRequest,
     DeleteAclsRequest, DescribeAclsRequest, EntityPart, QuotaChange, QuotaEntry,
     SaslAuthenticateRequest, SaslHandshakeRequest, ScramDeletion, ScramUpsertion, acl,
 };
-use yakt::kraft::kafka::protocol::tokens::{
+use yakt::internal::kafka::protocol::tokens::{
     CreateDelegationTokenRequest, ExpireDelegationTokenRequest, RenewDelegationTokenRequest,
     Renewer,
 };

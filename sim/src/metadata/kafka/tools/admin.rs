@@ -1,14 +1,16 @@
 //! The requests about topics, partitions, configs and features.
 
-use yakt::kraft::kafka::protocol::admin::{
+use yakt::internal::kafka::protocol::admin::{
     AlterConfigsRequest, AlterPartitionReassignmentsRequest, Assignment, BrokerIds, ConfigEdit,
     ConfigQuery, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
     DescribeConfigsRequest, EditedResource, ElectLeadersRequest, FeatureUpdate, Growth,
     IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, Move, MovedTopic,
     NamedValue, NewTopic, TopicPartitions, TopicRef, UpdateFeaturesRequest, WholeResource,
 };
-use yakt::kraft::kafka::protocol::records::PartitionRecord;
-use yakt::kraft::kafka::protocol::resource::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
+use yakt::internal::kafka::protocol::records::PartitionRecord;
+use yakt::internal::kafka::protocol::resource::{
+    BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC,
+};
 use yakt::metadata::Uuid;
 
 use super::draw::{Draw, TOPICS};

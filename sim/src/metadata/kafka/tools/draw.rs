@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 
 use rand::RngExt;
 use rand::seq::SliceRandom;
-use yakt::kraft::kafka::protocol::records::PartitionRecord;
-use yakt::kraft::kafka::protocol::{Request, encode_request};
+use yakt::internal::kafka::protocol::records::PartitionRecord;
+use yakt::internal::kafka::protocol::{Request, encode_request};
 use yakt::metadata::Uuid;
 
 use super::super::image::Image;

@@ -3,17 +3,17 @@
 //! Independent requests seldom meet a rule that needs three things at once, such as a level, an ACL
 //! and a client at the border of its range.
 
-use yakt::kraft::kafka::protocol::admin::{
+use yakt::internal::kafka::protocol::admin::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, EditedResource,
     FeatureUpdate, Growth, IncrementalAlterConfigsRequest, NewTopic, UpdateFeaturesRequest,
 };
-use yakt::kraft::kafka::protocol::brokers::BrokerRegistrationRequest;
-use yakt::kraft::kafka::protocol::controllers::ControllerRegistrationRequest;
-use yakt::kraft::kafka::protocol::security::{
+use yakt::internal::kafka::protocol::brokers::BrokerRegistrationRequest;
+use yakt::internal::kafka::protocol::controllers::ControllerRegistrationRequest;
+use yakt::internal::kafka::protocol::security::{
     AclBinding, AlterClientQuotasRequest, CreateAclsRequest, DeleteAclsRequest,
     DescribeAclsRequest, EntityPart, QuotaChange, QuotaEntry, acl,
 };
-use yakt::kraft::kafka::protocol::{Request, encode_request, resource};
+use yakt::internal::kafka::protocol::{Request, encode_request, resource};
 
 use super::super::link::with_client_id;
 use super::super::release::Release;

@@ -6,8 +6,8 @@ use hyper::StatusCode;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use yakt::env::rt;
-use yakt::kraft::kafka::protocol::resource::{BROKER, TOPIC};
-use yakt::raft::NodeId;
+use yakt::internal::kafka::protocol::resource::{BROKER, TOPIC};
+use yakt::node::NodeId;
 
 use super::super::site::{BROKERS, listener};
 use super::draw::{Draw, TOPICS};

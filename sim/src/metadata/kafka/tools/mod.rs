@@ -21,9 +21,9 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use serde::Deserialize;
 use serde_json::json;
-use yakt::kraft::kafka::protocol::quorum::{DescribeClusterRequest, EnvelopeRequest};
-use yakt::kraft::kafka::protocol::{APIS, Request, code, controllers, encode_request, quorum};
-use yakt::raft::NodeId;
+use yakt::internal::kafka::protocol::quorum::{DescribeClusterRequest, EnvelopeRequest};
+use yakt::internal::kafka::protocol::{APIS, Request, code, controllers, encode_request, quorum};
+use yakt::node::NodeId;
 
 use self::draw::Draw;
 pub(super) use self::puppets::PUPPETS;

@@ -3,21 +3,21 @@
 //! A puppet stores no messages. So a tool can restart it, replace its disks and change its ISRs at
 //! any moment, and can make the mistakes that a broker seldom makes.
 
-use yakt::kraft::kafka::protocol::admin::UnregisterBrokerRequest;
-use yakt::kraft::kafka::protocol::brokers::{
+use yakt::internal::kafka::protocol::admin::UnregisterBrokerRequest;
+use yakt::internal::kafka::protocol::brokers::{
     AllocateProducerIdsRequest, AlterPartitionRequest, AssignReplicasToDirsRequest,
     BrokerHeartbeatRequest, BrokerListener, BrokerRegistrationRequest, BrokerState, Directory,
     DirectoryTopic, IsrChange, IsrTopic,
 };
-use yakt::kraft::kafka::protocol::controllers::{
+use yakt::internal::kafka::protocol::controllers::{
     ControllerRegistrationRequest, UnregisterControllerRequest,
 };
-use yakt::kraft::kafka::protocol::quorum::{
+use yakt::internal::kafka::protocol::quorum::{
     DescribeQuorumRequest, FeatureLevels, FetchPartition, FetchRequest, FetchResponse,
     FetchSnapshotRequest, FetchTopic, PartitionIndex, QuorumTopic, ReplicaState, SnapshotPartition,
     SnapshotTopic,
 };
-use yakt::kraft::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID};
+use yakt::internal::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID};
 use yakt::metadata::Uuid;
 
 use super::super::release::Release;

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use yakt::metadata::{BrokerId, HealChange, HealSettings, JobGoal, JobPace, JobScope, ScopedGoal};
+use yakt::internal::metadata::{HealChange, HealSettings, JobGoal, JobPace, ScopedGoal};
+use yakt::metadata::{BrokerId, JobScope};
 
 use super::super::Model;
 use super::{Accepted, Job, Rows, numbers, require};

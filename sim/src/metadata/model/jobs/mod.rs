@@ -10,9 +10,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use yakt::metadata::{
-    BrokerId, JobAction, JobChange, JobGoal, JobOutlook, JobPace, JobScope, Uuid,
-};
+use yakt::internal::metadata::{JobChange, JobGoal, JobOutlook, JobPace};
+use yakt::metadata::{BrokerId, JobAction, JobScope, Uuid};
 
 use self::healing::Healing;
 pub(crate) use self::promises::Promises;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use yakt::metadata::{JobGoal, JobMove};
+use yakt::internal::metadata::{JobGoal, JobMove};
 
 use super::super::Model;
 use super::super::ballot::Ballot;

@@ -6,8 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{Change, ConfigResource, JobChange, JobGoal};
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::{Change, JobChange, JobGoal};
+use yakt::metadata::ConfigResource;
 
 use super::super::partitions::Partition;
 use super::super::settings::items;

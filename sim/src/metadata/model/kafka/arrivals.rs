@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{Change, Election, JobChange, KafkaChange as K, Switch, Uuid};
+use yakt::internal::kafka::inspect::Proposed;
+use yakt::internal::metadata::{Change, Election, JobChange, KafkaChange as K, Switch};
+use yakt::metadata::Uuid;
 
 use super::super::Model;
 

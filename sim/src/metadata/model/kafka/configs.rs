@@ -1,8 +1,9 @@
 //! The rules for configs in Kafka mode, for the names in [`known_configs`](super::known_configs).
 
-use yakt::metadata::{
-    ClientResource, ConfigChange, ConfigOperation, ConfigResource, ConfigType, KafkaResource,
+use yakt::internal::metadata::{
+    ClientResource, ConfigChange, ConfigOperation, ConfigType, KafkaResource,
 };
+use yakt::metadata::ConfigResource;
 
 use super::super::settings::{CLUSTER_WIDE, allows, edited, has_effect, is_in_files, items};
 use super::super::{Answer, Model, Route};

@@ -7,10 +7,10 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use yakt::kraft::kafka::inspect::{self, Proposed};
-use yakt::kraft::kafka::protocol::batch::Batch;
-use yakt::kraft::kafka::protocol::records::{LogRecord, PartitionRecord};
-use yakt::metadata::{
+use yakt::internal::kafka::inspect::{self, Proposed};
+use yakt::internal::kafka::protocol::batch::Batch;
+use yakt::internal::kafka::protocol::records::{LogRecord, PartitionRecord};
+use yakt::internal::metadata::{
     Audience, KafkaChange as K, RegisterBroker, ResourceName, Session, SnapshotKind, State, Switch,
     Unrecorded,
 };

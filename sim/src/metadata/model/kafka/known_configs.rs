@@ -2,10 +2,9 @@
 //!
 //! Generated requests use only these names and values.
 
-use yakt::metadata::ConfigType::{self, Boolean, Integer, List};
-use yakt::metadata::{
-    ConfigDefinition, ConfigResource, ResourceType, config_definition, config_definitions,
-};
+use yakt::internal::metadata::ConfigType::{self, Boolean, Integer, List};
+use yakt::internal::metadata::{ConfigDefinition, config_definition, config_definitions};
+use yakt::metadata::{ConfigResource, ResourceType};
 
 use super::super::Model;
 use super::super::spelling::meaning;

@@ -11,10 +11,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use yakt::kraft::kafka::protocol::records::{LogRecord, UnregisterControllerRecord};
+use yakt::internal::kafka::protocol::records::{LogRecord, UnregisterControllerRecord};
+use yakt::internal::metadata::{
+    Change, FEATURES, KafkaChange, ReassignPartition, UnregisterBroker, UpdateBroker,
+};
 use yakt::metadata::{
-    BrokerRef, BrokerStatus, Change, FEATURES, KafkaChange, KafkaController, LeaderChoice,
-    ReassignPartition, RecordOffset, RegisteredController, UnregisterBroker, UpdateBroker, Uuid,
+    BrokerRef, BrokerStatus, KafkaController, LeaderChoice, RecordOffset, RegisteredController,
+    Uuid,
 };
 
 use self::security::Security;

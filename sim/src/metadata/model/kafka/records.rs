@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::mem::discriminant;
 
 use serde_json::Value;
-use yakt::kraft::kafka::protocol::batch::Batch;
-use yakt::kraft::kafka::protocol::brokers::BrokerListener;
-use yakt::kraft::kafka::protocol::quorum::{Endpoint, FeatureLevels};
-use yakt::kraft::kafka::protocol::records::{self as wire, LogRecord};
+use yakt::internal::kafka::protocol::batch::Batch;
+use yakt::internal::kafka::protocol::brokers::BrokerListener;
+use yakt::internal::kafka::protocol::quorum::{Endpoint, FeatureLevels};
+use yakt::internal::kafka::protocol::records::{self as wire, LogRecord};
 use yakt::metadata::{
     ConfigResource, FeatureName, FeatureRange, KafkaController, Listener, RegisteredController,
     Uuid,

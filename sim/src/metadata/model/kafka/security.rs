@@ -2,14 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use yakt::kraft::kafka::protocol::records::{
+use yakt::internal::kafka::protocol::records::{
     AclRecord, LogRecord, QuotaRecord, RemoveAclRecord, RemoveScramRecord, RemoveTokenRecord,
     ScramRecord, TokenRecord,
 };
-use yakt::kraft::kafka::protocol::security::EntityPart;
-use yakt::metadata::{
-    Acl, DelegationToken, QuotaEntity, ScramKeys, ScramMechanism, TokenPeriod, Uuid,
-};
+use yakt::internal::kafka::protocol::security::EntityPart;
+use yakt::internal::metadata::{Acl, QuotaEntity, ScramKeys, TokenPeriod};
+use yakt::metadata::{DelegationToken, ScramMechanism, Uuid};
 
 type Records = Vec<LogRecord>;
 

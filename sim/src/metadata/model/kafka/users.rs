@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::mem::take;
 
-use yakt::kraft::kafka::protocol::records::{LogRecord, NoOpRecord, TransactionRecord};
-use yakt::metadata::{ScramKeys, ScramMechanism};
+use yakt::internal::kafka::protocol::records::{LogRecord, NoOpRecord, TransactionRecord};
+use yakt::internal::metadata::ScramKeys;
+use yakt::metadata::ScramMechanism;
 
 use super::super::features::{Feature, KRAFT};
 use super::super::{Answer, Model, NO_OP};

@@ -135,8 +135,10 @@ impl State {
                 };
                 (action, Lane::Unclean, common(topics.map(topic), Kind::Cluster))
             }
-            Command::NoteDivergence(_, DivergentFetch::Follows) => return None,
-            Command::NoteDivergence(it, _) => (A::RefuseBroker, Brokers, broker(it.broker_id)),
+            Command::NoteDivergence(it, fetch) => {
+                let is_refused = *fetch != DivergentFetch::Follows;
+                is_refused.then(|| (A::RefuseBroker, Brokers, broker(it.broker_id)))?
+            }
             Command::FailDirectories { broker: it, .. } => {
                 (A::FailDirectories, Brokers, broker(it.broker_id))
             }

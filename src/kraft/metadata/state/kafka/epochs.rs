@@ -27,7 +27,6 @@ pub(crate) struct Epochs {
     starts: Arc<Vec<(u64, i32)>>,
 }
 
-#[cfg_attr(not(feature = "kafka"), allow(dead_code, reason = "Kafka's listener reads the epochs"))]
 impl Epochs {
     /// The epoch of `term`. `None` if Kafka cannot count that far.
     pub(crate) fn of_term(&self, term: Term) -> Option<i32> {

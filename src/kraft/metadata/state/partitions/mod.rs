@@ -38,7 +38,7 @@ pub(crate) use self::row::Row;
 pub(in crate::kraft::metadata) use self::row::{Lists, Replicas};
 pub(super) use self::shortfalls::{Minimum, Shortfalls, shortfall};
 pub(super) use self::table::Table;
-pub use self::troubles::PartitionTroubles;
+pub(crate) use self::troubles::PartitionTroubles;
 
 /// The index of a partition in the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
