@@ -53,10 +53,6 @@ pub mod raft {
     };
 }
 
-pub mod sync {
-    pub use crate::sync::Mutex;
-}
-
 pub mod transport {
     pub use crate::transport::Transport;
     pub use crate::transport::internal::*;

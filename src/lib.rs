@@ -41,7 +41,6 @@
 //! | `program_name` | the name of the running program, for messages |
 //! | `quiet` | a rate limit for repeated log lines |
 //! | `quote` | quotes of clients' texts, for messages |
-//! | [`sync`] | a mutex without poisoning |
 //!
 //! Each module imports only those below it. All modules use network, disk and clock through `env`.
 //! `raft` stores and sends commands as bytes, which only the machine interprets.
@@ -125,7 +124,6 @@ pub mod recovery;
 pub mod remote;
 #[cfg(feature = "http")]
 pub mod server;
-mod sync;
 pub mod transport;
 
 #[cfg(feature = "cli")]

@@ -47,13 +47,13 @@ const REFUSALS_MAX: usize = 1_024;
 #[cfg(feature = "http")]
 #[derive(Debug)]
 pub(crate) struct Refusals<I>(
-    crate::sync::Mutex<(std::collections::BTreeMap<String, Quiet<I>>, Quiet<I>)>,
+    parking_lot::Mutex<(std::collections::BTreeMap<String, Quiet<I>>, Quiet<I>)>,
 );
 
 #[cfg(feature = "http")]
 impl<I> Default for Refusals<I> {
     fn default() -> Self {
-        Self(crate::sync::Mutex::default())
+        Self(parking_lot::Mutex::default())
     }
 }
 

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 use yakt::env::rt::{self, Select2};
-use yakt::internal::sync::Mutex;
 use yakt::machine::{IdempotencyKey, Machine, SelfDescribing, Timestamp};
 use yakt::node::{
     Consistency, Incompatible, Node, NodeOptions, ProposeError, REQUEST_DEADLINE, RunError,

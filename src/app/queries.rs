@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::response::Response;
+use parking_lot::Mutex;
 use serde::Deserialize;
 
 use super::commands::unless_panic;
@@ -20,7 +21,6 @@ use crate::http::sharing::step_aside;
 use crate::http::{Problem, warn_of_ignored};
 use crate::machine::CallerId;
 use crate::node::{Node, REQUEST_DEADLINE};
-use crate::sync::Mutex;
 
 /// A longer query delays the heartbeats of Raft noticeably.
 const BRIEF_MAX: Duration = Duration::from_millis(10);

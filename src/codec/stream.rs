@@ -7,9 +7,9 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::Parts;
-use crate::sync::Mutex;
 
 /// Size of the first block of [`Loans`], in bytes. Most parts of a snapshot need no further one.
 const LOAN_BYTES: usize = 4 << 10;

@@ -4,12 +4,13 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use super::code::Code;
 use super::farewell::farewell;
 use super::problem::Problem;
 use crate::env::{Env, rt};
 use crate::quiet::Quiet;
-use crate::sync::Mutex;
 use crate::transport::{Caller, Scrutiny, TlsMode, Transport, Wire};
 
 /// The checks of one HTTP port. Clones share the rate limit of their log lines.

@@ -19,9 +19,8 @@ use axum::http::Extensions;
 use axum::response::Response;
 use axum::routing::Route;
 use futures_util::FutureExt;
+use parking_lot::Mutex;
 use tower::ServiceExt;
-
-use crate::sync::Mutex;
 
 /// A route of the library that a program has no reason to define itself.
 pub(super) const LANDMARK: &str = "/cluster/nodes/{id}/promote";

@@ -14,6 +14,7 @@ use axum::Router;
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tower::util::MapRequest;
 
@@ -28,7 +29,6 @@ use crate::env::rt::{self, Select2};
 use crate::env::{Env, Listener};
 use crate::node::REQUEST_DEADLINE;
 use crate::quiet::Quiet;
-use crate::sync::Mutex;
 use crate::transport::{Caller, HANDSHAKE_LIMIT, Transport, Wire};
 
 /// Longest time that a connection may take to finish its last answer when the server stops.

@@ -19,11 +19,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
 use crate::env::{Env, rt};
 use crate::probe::buggify;
-use crate::sync::Mutex;
 
 /// No further step begins after the connections have used the thread for this long in a row.
 const SLICE: Duration = Duration::from_millis(10);

@@ -11,8 +11,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+
 use super::{FAREWELLS_MAX, RESERVED_CONNECTIONS};
-use crate::sync::Mutex;
 
 /// The slots of one server. Clones share them.
 #[derive(Clone, Debug)]

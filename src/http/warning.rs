@@ -9,9 +9,8 @@ use std::task::{Context, Poll, ready};
 use axum::extract::Request;
 use axum::http::{Extensions, HeaderValue, header};
 use axum::response::Response;
+use parking_lot::Mutex;
 use tower::Service;
-
-use crate::sync::Mutex;
 
 /// Largest number of names in the header, and of characters in each. Proxies refuse long heads.
 const NAMES_MAX: usize = 16;

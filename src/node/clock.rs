@@ -44,12 +44,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+
 use super::timing::{CLOCK_LEAD_MAX, READING_AGE_MAX};
 use crate::env::Env;
 use crate::machine::{CLOCK_MAX_MICROS, Timestamp};
 use crate::quiet::Quiet;
 use crate::raft::{NodeId, Term};
-use crate::sync::Mutex;
 
 /// The clocks of the voters, as they reported them to this leader. Clones share the reports.
 #[derive(Clone, Debug)]

@@ -3,10 +3,10 @@
 use std::future::Future;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::env::{Env, rt};
-use crate::sync::Mutex;
 
 /// Runs at most one round of work at a time.
 ///

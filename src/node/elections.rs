@@ -2,13 +2,13 @@
 
 use std::collections::VecDeque;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::Node;
 use crate::env::Env;
 use crate::machine::{Machine, Timestamp};
 use crate::raft::{NodeId, Term};
-use crate::sync::Mutex;
 
 /// Number of terms that a node remembers.
 const KEPT_MAX: usize = 64;

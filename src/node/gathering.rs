@@ -7,11 +7,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::env::{Env, rt};
 use crate::probe::buggify;
-use crate::sync::Mutex;
 
 /// A leader is busy with this many proposals under way, or in its last group.
 const BUSY_PROPOSALS: usize = 8;

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use tokio::sync::{Mutex, Semaphore, watch};
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, watch};
 use uuid::Uuid;
 
 use super::any_state::{AnyImage, AnyImages};
@@ -87,27 +88,27 @@ pub(super) struct TaskState<E: Env> {
     /// Whether this node is a leader that commits nothing: see `leadership::stall`.
     pub(super) stalled: AtomicBool,
     /// Held by a leader during a change of members, because Raft allows one at a time (Raft §6).
-    pub(super) changing_members: Mutex<()>,
+    pub(super) changing_members: tokio::sync::Mutex<()>,
     /// Held by a founder while it commits the first command, so that waiting requests share it.
-    pub(super) founding: Mutex<()>,
+    pub(super) founding: tokio::sync::Mutex<()>,
     /// Rate-limits the log line about another process that runs on a copy of this node's directory.
-    pub(super) copy_lines: crate::sync::Mutex<Quiet<rt::Instant<E>>>,
+    pub(super) copy_lines: Mutex<Quiet<rt::Instant<E>>>,
     /// When this leader was first asked to commit a member's new address: the term and the time.
     /// The first such request of a later term replaces the value.
-    pub(super) first_move: crate::sync::Mutex<Option<(Term, rt::Instant<E>)>>,
+    pub(super) first_move: Mutex<Option<(Term, rt::Instant<E>)>>,
     /// The versions that each member reported last, by its data directory. They are only shown to
     /// operators. Decisions need a new report, because a member may have returned to its old program.
-    pub(super) reports: crate::sync::Mutex<BTreeMap<Uuid, Versions>>,
+    pub(super) reports: Mutex<BTreeMap<Uuid, Versions>>,
     /// The prospect of the next upgrade after the last round of reports, and the time of that round.
-    pub(super) outlook: crate::sync::Mutex<Option<(Outlook, rt::Instant<E>)>>,
+    pub(super) outlook: Mutex<Option<(Outlook, rt::Instant<E>)>>,
     /// When this process had opened its directory.
     pub(super) started: rt::Instant<E>,
     /// The size of the state, and the growth that this leader has accepted.
-    pub(super) ledger: crate::sync::Mutex<Ledger>,
+    pub(super) ledger: Mutex<Ledger>,
     pub(super) gathering: Gathering,
-    pub(super) findings: crate::sync::Mutex<Findings<rt::Instant<E>>>,
+    pub(super) findings: Mutex<Findings<rt::Instant<E>>>,
     /// The start of the last linearizable read that confirmed the credentials: see `warrant`.
-    pub(super) confirmed: crate::sync::Mutex<Option<rt::Instant<E>>>,
+    pub(super) confirmed: Mutex<Option<rt::Instant<E>>>,
     /// The number of leaderships that this process has seen after its first one.
     pub(super) leaders_seen: AtomicU64,
     /// One permit for each backup that may be in memory.
@@ -138,17 +139,17 @@ impl<E: Env> Default for TaskState<E> {
             ballot: Coalesce::default(),
             clocks: Clocks::default(),
             stalled: AtomicBool::default(),
-            changing_members: Mutex::default(),
-            founding: Mutex::default(),
-            copy_lines: crate::sync::Mutex::default(),
-            first_move: crate::sync::Mutex::default(),
-            reports: crate::sync::Mutex::default(),
-            outlook: crate::sync::Mutex::default(),
+            changing_members: tokio::sync::Mutex::default(),
+            founding: tokio::sync::Mutex::default(),
+            copy_lines: Mutex::default(),
+            first_move: Mutex::default(),
+            reports: Mutex::default(),
+            outlook: Mutex::default(),
             started: rt::now::<E>(),
             gathering: Gathering::default(),
-            findings: crate::sync::Mutex::default(),
-            ledger: crate::sync::Mutex::default(),
-            confirmed: crate::sync::Mutex::default(),
+            findings: Mutex::default(),
+            ledger: Mutex::default(),
+            confirmed: Mutex::default(),
             leaders_seen: AtomicU64::default(),
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             expected_by: watch::Sender::new(None),

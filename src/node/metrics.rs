@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use super::any_state::{AnyState, typed};
 use super::member::Member;
 use super::{ClusterStatus, MemberStatus, Node};
 use crate::env::Env;
 use crate::machine::{Machine, Replicated};
 use crate::metrics::Scrape;
-use crate::sync::Mutex;
 
 /// The functions that add a service's own metrics.
 pub(super) type Sources = Mutex<Vec<Arc<dyn Fn(&mut Scrape, &dyn AnyState) + Send + Sync>>>;

@@ -278,7 +278,7 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     /// The ports through which other machines control this node, each with its remedy.
     #[cfg(feature = "http")]
-    pub(crate) fn exposures(&self) -> &crate::sync::Mutex<Vec<&'static str>> {
+    pub(crate) fn exposures(&self) -> &parking_lot::Mutex<Vec<&'static str>> {
         &self.parts.setup.exposures
     }
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
 use crate::env::{Env, rt};
 use crate::raft::storage::{Origin, OriginStore};
-use crate::sync::Mutex;
 
 /// A cluster, and the Raft address of one of its nodes.
 pub(super) type Rival = (Uuid, String);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use uuid::Uuid;
 
@@ -40,16 +41,16 @@ pub(super) struct Setup<E: Env> {
     pub(super) names: Names<E>,
     pub(super) transport: Transport,
     pub(super) kafka_transport: std::sync::OnceLock<Transport>,
-    pub(super) exposures: crate::sync::Mutex<Vec<&'static str>>,
+    pub(super) exposures: Mutex<Vec<&'static str>>,
     pub(super) entrance: Entrance<E>,
     pub(super) timings: Timings,
     pub(super) elections: Elections,
     pub(super) files: OpenFiles,
     pub(super) requests: Requests,
     /// The growth of the last command that the quota refused, in bytes, and the time.
-    pub(super) refused_growth: crate::sync::Mutex<Option<(u64, rt::Instant<E>)>>,
+    pub(super) refused_growth: Mutex<Option<(u64, rt::Instant<E>)>>,
     /// Limits the log lines about each cause of refused writes.
-    refusals: crate::sync::Mutex<BTreeMap<&'static str, Quiet<rt::Instant<E>>>>,
+    refusals: Mutex<BTreeMap<&'static str, Quiet<rt::Instant<E>>>>,
     /// The node was asked to stop, and takes no new requests.
     stop: watch::Sender<bool>,
     /// The node no longer answers its peers.
@@ -66,7 +67,7 @@ impl<E: Env> Setup<E> {
             entrance: Entrance::new(transport.clone()),
             transport,
             kafka_transport: std::sync::OnceLock::new(),
-            exposures: crate::sync::Mutex::default(),
+            exposures: Mutex::default(),
             timings: Timings::default(),
             elections: Elections::default(),
             env,
@@ -74,8 +75,8 @@ impl<E: Env> Setup<E> {
             machine,
             files: OpenFiles::default(),
             requests: Requests::default(),
-            refused_growth: crate::sync::Mutex::default(),
-            refusals: crate::sync::Mutex::default(),
+            refused_growth: Mutex::default(),
+            refusals: Mutex::default(),
             stop: watch::channel(false).0,
             halt: watch::channel(false).0,
             proposals: Semaphore::new(PROPOSALS_MAX),

@@ -29,7 +29,7 @@
 //!   [`Candidacy::clear_doubt`] ends the doubt.
 
 use std::future::Future;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -37,6 +37,7 @@ use futures_util::future::BoxFuture;
 use futures_util::poll;
 use openraft::EntryPayload;
 use openraft_rt::Select2;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -45,7 +46,6 @@ use super::config::DOUBT_LIMIT;
 use super::roles::Roles;
 use super::types::{LogEntry, Members, NodeId};
 use crate::env::{Env, rt};
-use crate::sync::Mutex;
 
 /// Turns a node's elections on and off.
 #[derive(Clone)]

@@ -9,6 +9,7 @@
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 
@@ -17,7 +18,6 @@ use super::observe::{Observer, Step};
 use crate::machine::examination::{Examined, StateFlaw};
 use crate::machine::{Machine, Replicated, Version};
 use crate::program_name::PROGRAM;
-use crate::sync::Mutex;
 
 /// The entry from which on a node applies nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

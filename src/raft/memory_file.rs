@@ -1,11 +1,10 @@
 //! A file in memory, for tests, and to read a directory without changing it.
 
 use std::io;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use redb::StorageBackend;
-
-use crate::sync::Mutex;
 
 /// A file in memory. Clones share its bytes, so a test can close a file and open it again.
 #[derive(Clone, Debug, Default)]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -9,7 +10,6 @@ use super::connection::Connection;
 use super::{Credentials, Remote};
 use crate::env::{Env, rt};
 use crate::probe::buggify;
-use crate::sync::Mutex;
 
 /// Largest number of idle connections that a client keeps open.
 const IDLE_MAX: usize = 64;

@@ -24,14 +24,14 @@
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{EntryPayload, Membership};
+use parking_lot::{Mutex, MutexGuard};
 use yakt::internal::machine::Inspect;
 use yakt::internal::raft::observe::{Observer, Step};
 use yakt::internal::raft::{EntryId, LogEntry, Peer, Reply};
-use yakt::internal::sync::Mutex;
 use yakt::node::{ClusterStatus, NodeId, Term};
 
 use self::addresses::AddressCheck;

@@ -12,9 +12,9 @@
 use std::sync::Arc;
 
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
 use yakt::env::rt;
 use yakt::internal::raft::observe::{Observer, Step};
-use yakt::internal::sync::Mutex;
 use yakt::node::{NodeId, NodeOptions, RunError};
 
 use super::Cluster;

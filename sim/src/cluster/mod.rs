@@ -14,11 +14,11 @@
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, MutexGuard, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use yakt::internal::raft::config::RaftOptions;
-use yakt::internal::sync::Mutex;
 use yakt::node::{NodeId, NodeOptions};
 
 use crate::check::Watch;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::Method;
+use parking_lot::Mutex;
 use yakt::env::rt;
-use yakt::internal::sync::Mutex;
 use yakt::node::NodeId;
 
 use super::{Fault, Planned, Target};

@@ -152,10 +152,10 @@ impl Service for MetadataService {
         let mut judge = MetadataJudge::of(self.actors);
         if self.has(Actor::Fleet) {
             judge.of_brokers =
-                std::sync::Mutex::new(Some(Box::new(fleet::judge::FleetJudge::default())));
+                parking_lot::Mutex::new(Some(Box::new(fleet::judge::FleetJudge::default())));
         } else if self.has(Actor::Brokers) {
             judge.of_brokers =
-                std::sync::Mutex::new(Some(Box::new(kafka::site::Judges::new(self.actors))));
+                parking_lot::Mutex::new(Some(Box::new(kafka::site::Judges::new(self.actors))));
         }
         Box::new(judge)
     }

@@ -6,10 +6,10 @@
 //! the node finds a log. If a site is reached and never fires, the fault is too weak.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
-use yakt::internal::sync::Mutex;
 
 pub use super::sites::Site;
 

@@ -1,10 +1,10 @@
 //! The requests of clients and their answers. Checkers judge them at the end of a run.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 use hyper::StatusCode;
-use yakt::internal::sync::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::record::request::{Answer, NoAnswer, Request};
 

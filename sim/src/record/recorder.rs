@@ -13,11 +13,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use madsim::time::TimeHandle;
+use parking_lot::Mutex;
 use serde_json::Value;
 use yakt::internal::machine::Inspect;
 use yakt::internal::raft::observe::Step;
 use yakt::internal::raft::{EntryId, LogEntry, Reply};
-use yakt::internal::sync::Mutex;
 use yakt::node::NodeId;
 
 use crate::record::exchanges::{Effect, Exchange, Exchanges};

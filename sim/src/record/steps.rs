@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use openraft::EntryPayload;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use yakt::internal::raft::observe::{Step, Stored};
-use yakt::internal::sync::Mutex;
 use yakt::node::NodeId;
 
 /// A kind of step.

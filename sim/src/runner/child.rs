@@ -13,9 +13,9 @@ use std::panic::{self, AssertUnwindSafe};
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, MutexGuard, mpsc};
+use std::sync::{Arc, mpsc};
 
-use yakt::internal::sync::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::foreign;
 use super::job::{EXIT_LIVENESS, EXIT_SAFETY, JOB, Job, MARK, Message, Panic, Piece, Play};

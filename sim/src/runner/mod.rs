@@ -38,10 +38,9 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Condvar, PoisonError};
 use std::time::Duration;
 
-use yakt::internal::sync::Mutex;
+use parking_lot::{Condvar, Mutex};
 
 use crate::play::scenario::Sut;
 
@@ -188,11 +187,8 @@ impl Runner {
 
     /// Waits until one more process may run.
     fn slot(&self) -> Slot<'_> {
-        let running = self.running.lock();
-        let mut running = self
-            .ended
-            .wait_while(running, |running| *running >= self.jobs)
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.running.lock();
+        self.ended.wait_while(&mut running, |running| *running >= self.jobs);
         *running += 1;
         Slot(self)
     }

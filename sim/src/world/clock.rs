@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use madsim::time::TimeHandle;
-use yakt::internal::sync::Mutex;
+use parking_lot::Mutex;
 
 const PPM_DIVISOR: i128 = 1_000_000;
 

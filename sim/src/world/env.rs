@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use madsim::time::TimeHandle;
 use openraft::AsyncRuntime;
+use parking_lot::Mutex;
 use yakt::env::{DiskSpace, Env, TaskWorker};
-use yakt::internal::sync::Mutex;
 
 use crate::world::clock::HostClock;
 use crate::world::disk::{DiskIncarnation, SimDisk, SimFile};

@@ -64,12 +64,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 use madsim::runtime::Handle;
 use madsim::task::{JoinHandle, NodeId};
+use parking_lot::{Mutex, MutexGuard};
 use rand::Rng;
-use yakt::internal::sync::Mutex;
 
 use crate::world::clock::HostClock;
 use crate::world::disk::{CrashMode, CrashReport, SimDisk};

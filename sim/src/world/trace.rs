@@ -9,10 +9,10 @@
 //! memory.
 
 use std::fmt::{self, Write};
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 use madsim::time::TimeHandle;
-use yakt::internal::sync::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 // 64-bit FNV-1a: small, and stable across platforms and releases. No adversary chooses the input.
 const FNV_OFFSET: u64 = 0xcbf2_9ce4_8422_2325;

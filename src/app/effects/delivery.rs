@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use parking_lot::Mutex;
 
 use super::queue::{PAUSE_MIN, Queue, pause};
 use super::{EffectId, Effects, Failure};
@@ -18,7 +19,6 @@ use crate::node::{Consistency, LeaderService, Node, REQUEST_DEADLINE, ServiceFut
 use crate::quiet::Quiet;
 use crate::quote::shortened;
 use crate::raft::Term;
-use crate::sync::Mutex;
 
 /// Pause between two looks for a stuck effect.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
+use parking_lot::Mutex;
 
 use crate::access::Need;
 use crate::env::{Env, rt};
@@ -13,7 +14,6 @@ use crate::metrics::{Latency, Scrape};
 use crate::node::AnyNode;
 use crate::node::tokens::digest_of;
 use crate::quiet::Refusals;
-use crate::sync::Mutex;
 
 /// The library's routes that need less than `admin`.
 pub(in crate::http) const BUILT_IN: [(&str, Need); 7] = [

@@ -5,6 +5,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::{Client, ClientError};
@@ -12,7 +13,6 @@ use crate::env::{Env, rt};
 use crate::kraft::api::{HeartbeatRequest, RegisterBrokerRequest};
 use crate::kraft::metadata::{Incarnation, RecordOffset, RegisterBrokerRecord, Stamped};
 use crate::remote::RETRY_PAUSE;
-use crate::sync::Mutex;
 
 /// How long a registration waits for the end of an earlier session of the same broker: Kafka's
 /// default of `initial.broker.registration.timeout.ms`.

@@ -32,6 +32,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::comparison::{Comparer, Comparison};
@@ -51,7 +52,6 @@ use crate::kraft::metadata::{
 };
 use crate::node::{LeaderService, Node, ReadError, ServiceFuture};
 use crate::raft::Term;
-use crate::sync::Mutex;
 
 mod comparison;
 mod elections;

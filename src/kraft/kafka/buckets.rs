@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use parking_lot::Mutex;
+
 use crate::env::rt;
-use crate::sync::Mutex;
 
 /// The hashes of the user and the client id that share a bucket. Each may have 32 KiB.
 pub(super) type Owner = [Option<u128>; 2];

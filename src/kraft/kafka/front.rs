@@ -5,6 +5,7 @@ use std::future::Future;
 use std::sync::Arc;
 
 use futures_util::StreamExt;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use super::KafkaOptions;
@@ -25,7 +26,6 @@ use crate::kraft::service::{Service, View, WriteOptions};
 use crate::metrics::Latency;
 use crate::node::Consistency;
 use crate::quiet::{Quiet, Refusals};
-use crate::sync::Mutex;
 
 /// The number of items of one request that are proposed at the same time.
 const ITEMS_IN_FLIGHT: usize = 128;

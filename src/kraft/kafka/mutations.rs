@@ -6,6 +6,8 @@
 
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::buckets::{Buckets, Owner};
@@ -14,7 +16,6 @@ use super::protocol::code;
 use super::session::Call;
 use crate::env::{Env, rt};
 use crate::kraft::metadata::State;
-use crate::sync::Mutex;
 
 const QUOTA: &str = "controller_mutation_rate";
 

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use super::protocol::quorum::{FetchPartition, QuorumReplica};
 use crate::env::{Env, rt};
-use crate::sync::Mutex;
 
 /// An observer is forgotten after this time without a fetch, as in Kafka.
 const OBSERVER_LIMIT: Duration = Duration::from_mins(5);

@@ -16,6 +16,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use super::archive::Borrowed;
 use super::dead_end::DeadEnd;
 use super::front::Front;
@@ -26,7 +28,6 @@ use super::security::{SaslMechanism, SecurityProtocol};
 use crate::env::Env;
 use crate::kraft::metadata::{ScramKeys, ScramMechanism, State};
 use crate::quote::quoted;
-use crate::sync::Mutex;
 use crate::transport::Caller;
 
 pub(super) const ANONYMOUS: &str = "User:ANONYMOUS";

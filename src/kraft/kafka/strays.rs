@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::sync::Mutex;
+use parking_lot::Mutex;
 
 /// The epoch is raised if a broker's heartbeats span this time without a fetch. A broker fetches
 /// every 500 ms, and repeats a lost fetch after 2 s.

@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use crate::env::{Env, rt};
 use crate::kraft::service::Node;
 use crate::raft::NodeId;
-use crate::sync::Mutex;
 
 /// About the time of one write.
 const LOOK_PAUSE: Duration = Duration::from_millis(5);

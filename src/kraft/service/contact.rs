@@ -6,12 +6,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::Node;
 use crate::env::{Env, rt};
 use crate::node::Consistency;
-use crate::sync::Mutex;
 
 /// Pause between two reads.
 const PAUSE: Duration = Duration::from_secs(2);

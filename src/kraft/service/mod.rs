@@ -20,6 +20,8 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+
 use self::contact::Contact;
 use self::kafka::KafkaListener;
 use self::migration::Duties;
@@ -29,7 +31,6 @@ use crate::env::{Env, rt};
 use crate::kraft::metadata::State;
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
 use crate::raft::AppliedState;
-use crate::sync::Mutex;
 
 mod brokers;
 mod contact;

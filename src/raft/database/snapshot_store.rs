@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use parking_lot::Mutex;
 use redb::Database;
 
 use super::errors::catch_panic;
@@ -16,7 +17,6 @@ use crate::env::Env;
 use crate::raft::observe::{Observer, Step, Stored};
 use crate::raft::open_error::OpenError;
 use crate::raft::types::SnapshotMeta;
-use crate::sync::Mutex;
 
 /// The node's latest snapshot. Clones share the database.
 #[derive(Clone, Debug)]

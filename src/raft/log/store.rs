@@ -4,11 +4,12 @@
 use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::entries::Entries;
 use super::replay::{Head, Replay};
@@ -23,7 +24,6 @@ use crate::raft::observe::{Observer, Step};
 use crate::raft::results::StoredResults;
 use crate::raft::types::{Ballot, EntryId, LogEntry, TermIndex, TypeConfig};
 use crate::raft::wire;
-use crate::sync::Mutex;
 
 /// The log after the purge point, and the vote.
 ///

@@ -9,10 +9,11 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use openraft::storage::IOFlushed;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::journal::Journal;
@@ -27,7 +28,6 @@ use crate::raft::observe::{Observer, Step, Stored};
 use crate::raft::open_files::OpenFile;
 use crate::raft::results::Note;
 use crate::raft::types::{Ballot, EntryId, TypeConfig};
-use crate::sync::Mutex;
 
 /// One change of the log.
 pub(super) enum LogChange {

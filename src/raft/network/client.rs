@@ -6,6 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -20,7 +21,6 @@ use crate::raft::config::{ADDRESS_PATIENCE, CONNECT_DEADLINE, RECONNECT_PAUSE};
 use crate::raft::counter::Counter;
 use crate::raft::observe::{Message, Observer, Step};
 use crate::raft::types::NodeId;
-use crate::sync::Mutex;
 
 /// The peer of a channel.
 #[derive(Clone, Debug)]

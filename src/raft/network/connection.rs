@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use openraft::AsyncRuntime;
 use openraft_rt::Select4;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::sync::{mpsc, oneshot};
 
@@ -17,7 +18,6 @@ use crate::env::{Env, rt};
 use crate::probe::buggify;
 use crate::raft::config::{FRAME_BYTES_MAX, QUEUE_FRAMES_MAX, WATCH_INTERVAL};
 use crate::raft::counter::Counter;
-use crate::sync::Mutex;
 use crate::transport::Wire;
 
 /// Queued frames are batched into one write until the batch reaches this many bytes.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::frame;
@@ -10,7 +11,6 @@ use super::message::{Response, Return};
 use crate::env::{Env, rt};
 use crate::quiet::Quiet;
 use crate::raft::config::{HELLO_DEADLINE, STRANGER_BYTES_MAX};
-use crate::sync::Mutex;
 use crate::transport::{Caller, Scrutiny, TlsMode, Transport, Wire};
 
 /// Longest time that a refused caller may take to read the reason.

@@ -20,13 +20,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::moves::Moves;
 use crate::env::{Env, rt};
 use crate::machine::Timestamp;
 use crate::raft::types::NodeId;
-use crate::sync::Mutex;
 
 /// Shortest time between two warnings about one peer: 1,440 lines a day for a peer that stays away.
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);

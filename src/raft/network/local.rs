@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -13,7 +14,6 @@ use crate::raft::counter::Counter;
 use crate::raft::guard::Guard;
 use crate::raft::observe::Observer;
 use crate::raft::types::{NodeId, Term};
-use crate::sync::Mutex;
 
 /// The node that answers the requests of a connection.
 #[derive(Clone)]

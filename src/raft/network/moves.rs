@@ -11,10 +11,11 @@
 //!   swarm, seed 167). If the member has really moved, it asks again.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::raft::types::{NodeId, Peer};
-use crate::sync::Mutex;
 
 /// The members that answered at a new address. Clones share the records.
 #[derive(Clone, Debug, Default)]

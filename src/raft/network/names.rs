@@ -21,18 +21,18 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use crate::env::{Env, rt};
 use crate::raft::config::{
     ADDRESS_PATIENCE, ADDRESSES_MAX, LOOKUP_INTERVAL, LOOKUP_PATIENCE, RaftOptions,
 };
-use crate::sync::Mutex;
 use crate::transport::{Transport, Wire};
 
 /// Largest number of remembered names. A cluster has far fewer members. The other names are former

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use uuid::Uuid;
 
 use super::canvass::Canvass;
@@ -18,7 +19,6 @@ use crate::raft::counter::Counter;
 use crate::raft::observe::Observer;
 use crate::raft::storage::LogStore;
 use crate::raft::types::{Ballot, EntryId, NodeId, Peer};
-use crate::sync::Mutex;
 
 /// Creates a [`PeerClient`](super::PeerClient) for each peer and purpose. All clients of a peer,
 /// and the node itself, share one control channel to that peer.

@@ -5,9 +5,10 @@
 //! the same leader or a newer one begins to send another snapshot.
 
 use std::cmp::Ordering;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 use openraft::raft::{AppendEntriesRequest, SnapshotResponse};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::local::Local;
 use super::message::Response;
@@ -16,7 +17,6 @@ use crate::raft::any_machine::NodeSnapshot;
 use crate::raft::config::SNAPSHOT_BYTES_MAX;
 use crate::raft::progress::Progress;
 use crate::raft::types::{Ballot, EntryId, SnapshotMeta};
-use crate::sync::Mutex;
 
 /// The snapshot that a node is receiving, if any. Clones share the snapshot.
 #[derive(Clone, Default)]

@@ -7,9 +7,9 @@
 //! silent connections cannot keep members out.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
-use crate::sync::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 /// One connection in four is for strangers.

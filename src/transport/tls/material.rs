@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustls::client::{Resumption, verify_server_name};
 use rustls::pki_types::UnixTime;
 use rustls::server::{NoServerSessionStorage, ParsedCertificate};
@@ -14,7 +15,6 @@ use super::identity::Identity;
 use super::steady::Steady;
 use super::trust::{Refusal, Trust, name, provider};
 use super::verifier::Verifier;
-use crate::sync::Mutex;
 use crate::transport::{Certificate, Scrutiny, Untrusted};
 
 /// The wall clock of an environment.

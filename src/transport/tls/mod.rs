@@ -11,12 +11,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::rewound::Rewound;
 use super::{Certificate, JavaRules, Scrutiny, TlsMode, Untrusted};
 use crate::env::{Env, Stream, rt};
-use crate::sync::Mutex;
 
 mod authorities;
 mod describe;

@@ -5,13 +5,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::TlsStream;
 
 use super::Tls;
 use super::steady::Steady;
-use crate::sync::Mutex;
 use crate::transport::rewound::{Rewound, write_through};
 use crate::transport::{Certificate, Untrusted};
 

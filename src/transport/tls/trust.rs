@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -15,7 +16,6 @@ use super::authorities::Authorities;
 use super::lists::{Lists, NUMBERED};
 use super::steady::{Steady, span};
 use super::{flaws, java};
-use crate::sync::Mutex;
 use crate::transport::{Certificate, JavaRules, Untrusted};
 
 #[derive(Debug)]

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use hyper::StatusCode;
+use parking_lot::Mutex;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use yakt::app::EventPosition;
 use yakt::env::rt;
-use yakt::internal::sync::Mutex;
 use yakt::node::NodeId;
 use yakt::remote::ClientError;
 

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use yakt::env::rt;
 use yakt::internal::raft::config::RaftOptions;
-use yakt::internal::sync::Mutex;
 use yakt::node::NodeId;
 use yakt::recovery::Backup;
 

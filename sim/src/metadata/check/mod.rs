@@ -14,8 +14,8 @@
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use yakt::internal::kafka::inspect::{self, Proposed};
 use yakt::internal::machine::Inspect;
 use yakt::internal::metadata::{KafkaChange, Phase, State};
@@ -75,7 +75,6 @@ pub(super) fn with_judge<J: BrokerJudge, T>(
         let own = judge
             .of_brokers
             .get_mut()
-            .unwrap_or_else(PoisonError::into_inner)
             .as_deref_mut()
             .and_then(|it| (it as &mut dyn Any).downcast_mut());
         work(own.expect("the run has these brokers"))
@@ -160,7 +159,6 @@ impl Judge for MetadataJudge {
         }
         self.of_brokers
             .get_mut()
-            .unwrap_or_else(PoisonError::into_inner)
             .as_mut()
             .map_or(Ok(()), |it| it.applied(&mut self.oracle, entry, reply, state))
     }
@@ -198,12 +196,8 @@ impl Judge for MetadataJudge {
                 .check(exchanges, &[], facts)
                 .map_err(|blame| Violation::blaming("model", blame))?;
         }
-        let of_brokers = self
-            .of_brokers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .as_ref()
-            .map(|it| it.finish(&self.oracle, exchanges, facts));
+        let of_brokers =
+            self.of_brokers.lock().as_ref().map(|it| it.finish(&self.oracle, exchanges, facts));
         Ok(of_brokers.unwrap_or(Ok(0))? + judged?)
     }
 }

@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use yakt::api::{AlterPartitionRequest, RegisterBrokerRequest, Replicas};
 use yakt::client::{BrokerSession, Client, ClientError, Event, SessionState};
 use yakt::env::{Env, Listener, rt};
-use yakt::internal::sync::Mutex;
 use yakt::machine::Timestamp;
 use yakt::metadata::{
     BrokerId, BrokerRef, ConfigResource, Record, RecordOffset, RegisterBrokerRecord, Uuid,

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use yakt::internal::metadata::State;
 use yakt::internal::raft::{LogEntry, Reply};
-use yakt::internal::sync::Mutex;
 use yakt::metadata::{BrokerStatus, Uuid};
 
 use super::broker::Disk;

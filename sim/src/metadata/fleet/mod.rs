@@ -23,8 +23,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
-use yakt::internal::sync::Mutex;
 use yakt::metadata::Uuid;
 
 use self::broker::Disk;

@@ -7,9 +7,9 @@
 
 use std::collections::BTreeMap;
 
+use parking_lot::Mutex;
 use yakt::internal::kafka::inspect::Proposed;
 use yakt::internal::metadata::{HealChange, JobChange};
-use yakt::internal::sync::Mutex;
 use yakt::metadata::JobScope;
 
 use super::capacity::{MESSAGE_BYTES, Space};

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use yakt::access::{AccessRole, Secret};
-use yakt::internal::sync::Mutex;
 use yakt::node::{NodeId, NodeOptions};
 use yakt::transport::authority::{Authority, Key, Validity};
 use yakt::transport::{Certificate, NODE_UNIT, Pem, TlsMode, TlsOptions};

@@ -5,8 +5,8 @@ use std::future::poll_fn;
 use std::sync::{Arc, Weak};
 use std::task::{Poll, Waker};
 
+use parking_lot::Mutex;
 use rand::Rng;
-use yakt::internal::sync::Mutex;
 
 use super::{DiskIncarnation, FaultKind, SimDisk};
 use crate::world::rng::draw_below;

@@ -24,13 +24,13 @@ use std::fmt;
 use std::future::poll_fn;
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, MutexGuard, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use rand::Rng;
 use yakt::env::DiskSpace;
-use yakt::internal::sync::Mutex;
 
 use crate::world::rng::{SeededRng, draw_below, draw_duration};
 use crate::world::trace::Trace;

@@ -49,7 +49,7 @@ use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use madsim::time::TimeHandle;
-use yakt::internal::sync::Mutex;
+use parking_lot::Mutex;
 
 use crate::world::rng::{SeededRng, SimRng};
 use crate::world::runtime::SimSleep;

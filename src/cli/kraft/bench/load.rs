@@ -1,11 +1,12 @@
 //! Workers, one for each connection.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant};
 
 use hyper::body::Bytes;
 use hyper::{Request, StatusCode};
+use parking_lot::{Mutex, MutexGuard};
 use uuid::Uuid;
 
 use super::measurements::Measurements;
@@ -14,7 +15,6 @@ use crate::cli::Failure;
 use crate::cli::remote::Endpoints;
 use crate::env::TokioEnv;
 use crate::kraft::client::Connection;
-use crate::sync::Mutex;
 
 /// The length of topic names, chosen so that a write is about 300 bytes long.
 const NAME_BYTES: usize = 220;

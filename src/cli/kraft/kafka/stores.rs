@@ -4,7 +4,8 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use super::file::ControllerFile;
 use super::keystore::{self, Opening, Purpose};
@@ -163,7 +164,7 @@ fn text(file: &ControllerFile, key: &str) -> Result<Option<String>, String> {
 fn reading(trusted: Vec<Store>, own: Vec<Store>) -> TlsOptions {
     let stores = Mutex::new([trusted, own]);
     TlsOptions::new(move || {
-        let mut stores = stores.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stores = stores.lock();
         let [trusted, own] = stores
             .each_mut()
             .map(|all| all.iter_mut().map(Store::read).collect::<io::Result<String>>());

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use crate::kraft::metadata::{BrokerId, State, Timestamp};
 use crate::machine::Replicated;
-use crate::sync::Mutex;
 
 /// An operator's next attempt comes within this time. A later miss has a new cause.
 const MEMORY: Duration = Duration::from_mins(10);

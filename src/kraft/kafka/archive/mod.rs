@@ -17,6 +17,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::backlog::Backlog;
@@ -32,7 +33,6 @@ use crate::kraft::service::Node;
 use crate::probe::{buggify, sometimes};
 use crate::raft::companion::{AnyCompanion, Companion};
 use crate::raft::config::FRAME_BYTES_MAX;
-use crate::sync::Mutex;
 
 mod backlog;
 mod frame;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::parse::Parser;
 use super::pending::{Pending, SnapshotReader};
@@ -11,7 +12,6 @@ use super::wide::WidePartitions;
 use crate::kraft::kafka::KafkaOptions;
 use crate::kraft::kafka::protocol::batch::RawBatch;
 use crate::kraft::metadata::{Fact, Inherited, Position, RecordOffset, State, Timestamp, Uuid};
-use crate::sync::Mutex;
 
 /// A shadow for which every batch counts as committed. It must be dropped after an error.
 pub(super) struct Fold {

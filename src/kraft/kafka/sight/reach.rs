@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::env::{Env, rt};
 use crate::kraft::metadata::BrokerId;
 use crate::raft::{NodeId, Term};
-use crate::sync::Mutex;
 
 /// The failed attempts in a row at one address.
 #[derive(Clone, Serialize, Deserialize)]

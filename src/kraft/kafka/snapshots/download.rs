@@ -8,12 +8,12 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::{OnceCell, Semaphore};
 
 use super::outline::Outline;
 use crate::env::{Env, rt};
 use crate::probe::buggify;
-use crate::sync::Mutex;
 
 /// The number of first pieces that are never dropped. Each takes a mebibyte.
 const LASTING_PIECES: usize = 128;

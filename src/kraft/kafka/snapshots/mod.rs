@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use self::download::Download;
@@ -19,7 +20,6 @@ use super::protocol::quorum::SnapshotId;
 use super::render;
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{Entry, Phase, RecordOffset, State, Succession};
-use crate::sync::Mutex;
 
 mod download;
 mod outline;

@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use super::sight::sight;
 use crate::env::{Env, rt};
 use crate::kraft::api::PlannedMove;
@@ -20,7 +22,6 @@ use crate::kraft::service::{Node, ServiceError};
 use crate::node::Consistency;
 use crate::quiet::Quiet;
 use crate::raft::Term;
-use crate::sync::Mutex;
 
 /// Pause after a round in which no job could take a step.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::sizes::Sizes;
@@ -13,7 +14,6 @@ use crate::env::{Env, rt};
 use crate::http::sharing::{Sharing, step_aside};
 use crate::kraft::metadata::{Census, State};
 use crate::probe::buggify;
-use crate::sync::Mutex;
 
 /// A look at this many partitions takes less than a millisecond, so it needs no other thread.
 pub(super) const BRIEF_PARTITIONS: usize = 10_000;

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
 use super::disks::Disks;
@@ -14,7 +15,6 @@ use crate::env::{Env, rt};
 use crate::http::sharing::Sharing;
 use crate::kraft::metadata::{BrokerId, RegisterBrokerRecord, State, Uuid};
 use crate::node::ServiceFuture;
-use crate::sync::Mutex;
 
 /// Longest time to connect to a broker and to get its answer.
 pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(5);

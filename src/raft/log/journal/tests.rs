@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::record::SECTOR_BYTES;
 use super::*;
 use crate::machine::{Proposal, Timestamp};
 use crate::raft::memory_file::MemoryFile;
 use crate::raft::types::{Ballot, EntryId, LogEntry, Payload, SharedProposal};
-use crate::sync::Mutex;
 
 const SECRET: Secret = 42;
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde_json::json;
 use yakt::env::rt;
-use yakt::internal::sync::Mutex;
 
 use super::configs::Values;
 use super::ledger::{DATA, key};

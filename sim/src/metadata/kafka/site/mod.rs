@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use yakt::internal::raft::{LogEntry, Reply};
-use yakt::internal::sync::Mutex;
 use yakt::node::NodeId;
 
 pub(super) use self::replicas::{Moment, pause};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use yakt::env::rt;
 use yakt::internal::kafka::protocol::resource;
-use yakt::internal::sync::Mutex;
 
 use super::super::crew::Crew;
 use super::super::kraft::{Replica, Role, host};
