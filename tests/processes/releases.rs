@@ -415,8 +415,8 @@ fn the_last_node_of_a_pinned_release_below_the_floor_takes_writes_while_the_othe
             wait_for(way, || Request::get("/readyz").send(addr).ok()?.text().find(way));
             writers.wait_for_progress(50);
             let create = Request::post("/create_topic", &json!({ "name": "refused" }));
-            let refusal = create.ask(addr).expect(409);
-            assert_eq!(refusal["code"], "upgrade_needed");
+            let refusal = create.ask(addr).expect(503);
+            assert_eq!(refusal["code"], "no_leader");
             assert!(refusal["detail"].to_string().contains(way), "{refusal}");
         }
         change(&mut cluster, 5, (crate::yakt(), &[]));
