@@ -8,17 +8,20 @@ impl State {
     /// Puts the rules of `version` in force, and derives the values that earlier rules did not keep.
     pub(in crate::kraft::metadata) fn adopt_rules(&mut self, now: Timestamp, version: u32) {
         let before = std::mem::replace(&mut self.rules, Rules(version));
+        // Version 4 keeps all of the values below. Deriving them again would give an epoch to a
+        // shadow that has no records yet.
+        if before.has(Rule::ComparedLogs) {
+            return;
+        }
         self.reread_minimums(now, before);
         // A broker that has registered since the restore, but is still fenced, stays awaited.
         if !before.has(Rule::AwaitedBrokers) {
             self.await_brokers();
         }
-        if self.rules.has(Rule::ComparedLogs) && !before.has(Rule::ComparedLogs) {
+        if self.rules.has(Rule::ComparedLogs) {
             self.mark_replicas_of_marked_brokers();
         }
-        if !before.has(Rule::SeparatedUsers) {
-            self.doubt_users();
-        }
+        self.doubt_users();
         if self.guards_configs()
             && let Some(kafka) = &mut self.kafka
         {

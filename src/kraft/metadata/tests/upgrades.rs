@@ -27,6 +27,14 @@ fn the_history_records_an_upgrade_from_version_5_on() {
 }
 
 #[test]
+fn an_upgrade_gives_no_epoch_to_a_shadow_without_records() {
+    let mut shadow = State::shadow_of("MkU3OEVBNTcwNTJENDM2Qg", Timestamp::ZERO);
+    (shadow.rules.0, shadow.term) = (4, 3);
+    shadow.adopt_rules(Timestamp::ZERO, 5);
+    assert!(shadow.kafka().is_some_and(|kafka| !kafka.epochs.are_kept()));
+}
+
+#[test]
 fn only_the_code_of_a_refusal_is_hashed_from_version_5_on() {
     let hashed = |version, outcome: &Outcome| {
         Replicated::<State>::at_version(version).hashed_refusal(&encode_versioned(outcome))
