@@ -8,7 +8,7 @@ use x509_cert::der::{Any, AnyRef, Decode, Encode, Tag, TagNumber};
 
 use super::flaws;
 use super::java::key_of_version_1;
-use super::pem::{chain, instead, objects};
+use super::pem::{chain, instead, last_key};
 use super::trust::provider;
 use crate::transport::Certificate;
 
@@ -25,7 +25,7 @@ impl Identity {
     pub(super) fn parse(pem: &str, allows_version_1: bool) -> Result<Self, String> {
         let all = chain(pem).map_err(|error| format!("the own certificate: {error}"))?;
         // The file of the key follows that of the certificate, which may contain another key.
-        let key = objects(pem)?.pop().ok_or_else(|| {
+        let key = last_key(pem)?.ok_or_else(|| {
             let lack = "name the file of the key: there is no private key beside the certificate";
             format!("{lack}{}", instead(pem))
         })?;

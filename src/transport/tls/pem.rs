@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rustls::pki_types::pem::{PemObject, SectionKind};
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use x509_cert::crl::CertificateList;
 use x509_cert::der::Decode;
 
@@ -37,6 +37,12 @@ pub(in crate::transport) fn objects<T: PemObject>(text: &str) -> Result<Vec<T>, 
 pub(super) fn instead(text: &str) -> String {
     let kinds = Vec::from_iter(labels(text).collect::<BTreeSet<_>>()).join(" and ");
     if kinds.is_empty() { kinds } else { format!(", only {kinds}; {OTHER_FORMATS}") }
+}
+
+/// The last private key in `text`. `None` if it has none, or if the last one is encrypted.
+pub(super) fn last_key(text: &str) -> Result<Option<PrivateKeyDer<'static>>, &'static str> {
+    let last = labels(text).filter(|it| it.ends_with("PRIVATE KEY")).last();
+    Ok(objects(text)?.pop().filter(|_| last != Some("ENCRYPTED PRIVATE KEY")))
 }
 
 /// The certificates in `text`. There is at least one.

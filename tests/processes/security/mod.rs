@@ -170,7 +170,11 @@ fn no_handling_of_the_list_undoes_a_revocation() {
     succeeds(&cluster, &words("cert revoke bob.pem --dir copy"));
     assert!(read("copy/crl.pem").ends_with(&foreign));
     as_bob().unwrap();
-    write("crl.pem", read("crl.pem").trim().to_owned() + &read("copy/crl.pem"));
+    let both = [read("crl.pem").trim().to_owned(), read("copy/crl.pem")];
+    write("crl.pem", both.concat());
+    let said = wait_for("health fails", || attempt(&cluster, "health", &ADMIN).err());
+    assert!(said.contains("needs a line of its own"), "{said}");
+    write("crl.pem", both.join("\n"));
     assert!(wait_for("bob is refused", || as_bob().err()).contains("revoked"));
     write("crl.pem", String::new());
     wait_for("the node warns", || cluster.node(1).log().contains("file is empty").then_some(()));
