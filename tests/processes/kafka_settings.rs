@@ -201,16 +201,20 @@ fn a_restored_cluster_is_not_healthy_until_its_brokers_return() {
 }
 
 #[test]
-#[ignore = "tier 2"]
-fn harmful_values_of_the_last_release_stay_and_are_named() {
+#[ignore = "needs the program of release 0.3.0"]
+fn harmful_values_of_a_pinned_release_stay_and_are_named() {
     let mut recording = Recording::unpack("5/0.3.0/kafka");
+    recording.start([&crate::releases::program("0.3.0"); 3].map(AsRef::as_ref), &[]);
+    let leader = recording.lead(1);
+    for (name, value) in
+        [("num.io.threads", "32"), ("max.connections.per.ip.overrides", "gone.invalid:5")]
+    {
+        assert_eq!(call(leader, &setting("", name, value)).resources[0].error, code::NONE);
+    }
+    (1..=3).for_each(|id| recording.cluster.kill(id));
     recording.start([yakt(); 3], &[]);
     let leader = recording.lead(1);
     let site = Site(recording.cluster);
-    assert_eq!(site.get("/describe_health").get("problems"), None);
-    site.succeeds("configs set brokers num.io.threads=32");
-    site.succeeds("configs set brokers max.connections.per.ip.overrides=gone.invalid:5");
-    site.succeeds("upgrade");
     site.refuses("health", "config num.io.threads of all brokers is 32");
     site.refuses("health", "yakt configs reset brokers max.connections.per.ip.overrides");
     site.succeeds("configs reset brokers max.connections.per.ip.overrides");

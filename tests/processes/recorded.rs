@@ -116,7 +116,9 @@ impl Recording {
         for (id, _) in nodes {
             cluster.wait_until_ready(*id);
         }
-        assert_floor(cluster);
+        if nodes.iter().any(|(_, program)| *program == crate::yakt()) {
+            assert_floor(cluster);
+        }
     }
 
     /// Makes node `id` the leader, and returns its listener for brokers.

@@ -174,7 +174,7 @@ fn releases_below_the_floor() -> impl Iterator<Item = Release> {
 }
 
 /// The program of `release`.
-fn program(release: &str) -> PathBuf {
+pub(crate) fn program(release: &str) -> PathBuf {
     Path::new(&std::env::var_os("YAKT_RELEASES").expect("see .ci/release"))
         .join(release)
         .join("yakt")

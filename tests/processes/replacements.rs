@@ -10,6 +10,7 @@ use yakt::internal::kafka::protocol::{admin, code};
 
 use crate::client::Request;
 use crate::kafka_client::call;
+use crate::kafka_settings::forward;
 use crate::recorded::Recording;
 
 /// Kafka's errors for a replacement, and for growth.
@@ -124,9 +125,9 @@ fn assert_configs_are_replaced(leader: SocketAddr) {
             value: Some(value.to_owned()),
         }];
         let resources = vec![admin::EditedResource { kind, name: owner.to_owned(), configs }];
-        call(leader, &admin::IncrementalAlterConfigsRequest { resources, validate_only: false })
-            .resources[0]
-            .error
+        let request = admin::IncrementalAlterConfigsRequest { resources, validate_only: false };
+        // Only a broker may pass on a listener's password.
+        forward(leader, "ANONYMOUS", &request, 1).resources[0].error
     };
     let password = "listener.name.outer.ssl.key.password";
     for (kind, owners, name, operation, value) in [

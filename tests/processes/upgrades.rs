@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};
-use crate::procedure::{refuses, succeeds};
+use crate::procedure::{self, refuses, succeeds};
 use crate::{scratch_dir, yakt};
 
 const HOLD: (&str, &str) = ("YAKT_NODE_HOLD_VERSION", "4");
@@ -27,6 +27,10 @@ fn held(variables: &[(&str, &str)]) -> Cluster {
     (1..=3).for_each(|id| restart(&mut cluster, id, &[variables, &[HOLD]].concat()));
     cluster.wait_until_whole();
     (1..=2).for_each(|id| restart(&mut cluster, id, variables));
+    // The leader notices a little later than a restarted node that the node is back.
+    let health = ["health", &cluster.node(1).http.to_string()];
+    let is_healthy = || procedure::yakt(&cluster, &health).output().expect("yakt").status.success();
+    wait_for("the leader reaches every node", || is_healthy().then_some(()));
     cluster
 }
 

@@ -9,7 +9,6 @@ use crate::client::{Request, Response};
 use crate::cluster::{Cluster, Process, wait_for};
 use crate::kafka_client::listener;
 use crate::kafka_settings::Site;
-use crate::recorded::Recording;
 use crate::scratch::Directory;
 use crate::{procedure, scratch_dir, yakt};
 
@@ -402,13 +401,4 @@ fn a_new_cluster_obeys_its_file_and_has_nothing_to_take_over() {
     let site =
         Site::new(&[&format!("--kafka-properties={}", file.display()), "--kafka-release=4.4"]);
     assert_eq!(site.get("/broker_mgmt/0")["records"]["ConfigRecord"][0]["fields"]["value"], "2");
-}
-
-#[test]
-#[ignore = "tier 2"]
-fn a_cluster_of_the_last_release_needs_its_upgrade_first() {
-    let mut recording = Recording::unpack("5/0.3.0/kafka");
-    recording.start([yakt(); 3], &[]);
-    let addr = format!("--addr={}", recording.cluster.node(1).http);
-    procedure::refuses(&recording.cluster, &["kafka", "handback", &addr], "yakt upgrade");
 }

@@ -136,7 +136,9 @@ fn a_restore_inside_another_fault_is_refused() {
 fn an_upgrade_has_the_steps_of_its_file_and_otherwise_those_of_its_seed() {
     let schedule = drawn(UPGRADE);
     assert!(schedule.upgrade.iter().flatten().any(|step| matches!(step, Step::Activate { .. })));
-    assert_eq!(parsed(&Schedule { upgrade: None, ..schedule.clone() }).unwrap(), schedule);
+    assert_eq!(parsed(&schedule).unwrap(), schedule);
+    let of_seed = parsed(&Schedule { upgrade: None, ..schedule.clone() }).unwrap();
+    assert_eq!(of_seed.upgrade, Some(draw_upgrade(&schedule)));
     let without_steps = Schedule { upgrade: Some(Vec::new()), ..schedule };
     assert_eq!(parsed(&without_steps).unwrap(), without_steps);
 }

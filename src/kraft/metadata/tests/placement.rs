@@ -143,11 +143,10 @@ fn the_proposer_places_as_the_machine_does() {
 }
 
 #[test]
-fn the_proposer_leaves_refusals_and_version_1_to_the_machine() {
+fn the_proposer_leaves_refusals_to_the_machine() {
     let cluster = Cluster::of(3);
     assert_eq!(cluster.state.placed(&create(1, 4, 0), 0), None);
     assert_eq!(cluster.state.placed(&grow(2, 0), 0), None);
-    assert_eq!(cluster.at_version(1).state.placed(&create(1, 3, 0), 0), None);
 }
 
 #[test]

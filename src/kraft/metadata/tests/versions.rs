@@ -220,5 +220,4 @@ fn a_leaderless_partition_is_a_candidate_once_its_topic_allows_it() {
     let resource = ConfigResource::Topic("t".parse().unwrap());
     cluster.run(Change::AlterConfigs(AlterConfigs { resource, changes })).unwrap();
     assert_eq!(found(&cluster), [(topic("t"), nth(0))]);
-    assert_eq!(found(&cluster.at_version(1)), []);
 }
