@@ -32,7 +32,7 @@
 //! | `membership/`, `rivalry` | founding, joining, moving and removal of nodes; other clusters with the same data |
 //! | `clock` | cluster time, and leaders with wrong clocks |
 //! | `peers` | reachability and names of the other members |
-//! | `versions/` | the versions of the members, and upgrades |
+//! | `versions/`, `outlook` | the versions of the members, and upgrades |
 //! | `snapshot`, `backup` | copies of the state |
 //! | `guards/`, `findings` | bugs in the machine: unreadable states, differences between nodes, panics |
 //! | `companion` | files that a service keeps beside the state |
@@ -70,6 +70,7 @@ mod member;
 mod membership;
 mod metrics;
 mod options;
+mod outlook;
 mod peers;
 mod periodic;
 mod problems;

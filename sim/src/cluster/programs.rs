@@ -10,7 +10,6 @@ use yakt::node::{NodeId, NodeOptions, RunError};
 use super::Cluster;
 use super::service::Server;
 use crate::check::upgrades::Program;
-use crate::faults::Settings;
 use crate::world::env::SimEnv;
 
 /// Longest time in which a leader with the default heartbeat asks the members, and appends an
@@ -24,9 +23,9 @@ pub(super) struct Installed {
     pub(super) previous: BTreeSet<NodeId>,
     /// The nodes that hold the version of the earlier program.
     holding: BTreeSet<NodeId>,
-    /// See [`Settings::upgrade_after_millis`].
+    /// The option of the nodes, if no operator is going to ask for an activation.
     upgrade_after: Option<Duration>,
-    /// See [`Settings::previous_format`].
+    /// The newest format of the earlier program, if that is not the present one.
     previous_format: Option<u8>,
 }
 
@@ -47,10 +46,14 @@ fn include(nodes: &mut BTreeSet<NodeId>, id: NodeId, is_included: bool) {
 }
 
 impl Cluster {
-    pub(crate) fn configure_upgrades(&self, settings: &Settings) {
+    pub(crate) fn configure_upgrades(
+        &self,
+        after_millis: Option<u64>,
+        previous_format: Option<u8>,
+    ) {
         let installed = &mut self.lock().installed;
-        installed.upgrade_after = settings.upgrade_after_millis.map(Duration::from_millis);
-        installed.previous_format = settings.previous_format;
+        installed.upgrade_after = after_millis.map(Duration::from_millis);
+        installed.previous_format = previous_format;
     }
 
     /// The time after which the nodes activate a version, if no operator is going to ask for that.

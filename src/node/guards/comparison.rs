@@ -12,7 +12,7 @@ use crate::codec::{self, DecodeError, Parts};
 use crate::env::Env;
 use crate::machine::{EntryResult, Version};
 use crate::node::member::Member;
-use crate::node::versions::Readiness;
+use crate::node::outlook::Readiness;
 use crate::raft::checkpoints::{Checkpoints, Comparison};
 use crate::raft::machine_health::{Halt, HaltCause};
 use crate::raft::network::message::{Request, Response};

@@ -5,12 +5,12 @@ use openraft::LogIdOptionExt;
 use openraft::async_runtime::watch::WatchReceiver;
 
 use super::automatic::Initiator;
-use super::outlook::{Obstacle, Outlook};
 use crate::env::{Env, rt};
 use crate::machine::command::Label;
 use crate::machine::{Version, Versions};
 use crate::node::error::UpgradeError;
 use crate::node::member::{AnyImageRef, Member};
+use crate::node::outlook::{Obstacle, Outlook};
 use crate::node::propose::AttemptResult;
 use crate::node::timing::{CHANGE_LIMIT, FITNESS_LIMIT, REQUEST_DEADLINE, RETRY_PAUSE};
 use crate::raft::network::message::{Request, Response};

@@ -8,11 +8,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::outlook::{Answer, Obstacle, Outlook, Readiness, outlook};
 use crate::env::{Env, rt};
 use crate::machine::Version;
 use crate::node::guards::Report;
 use crate::node::member::Member;
+use crate::node::outlook::{Answer, Obstacle, Outlook, Readiness, outlook};
 use crate::node::status::PendingUpgrade;
 use crate::node::timing::{CHANGE_LIMIT, FITNESS_LIMIT};
 use crate::program_name::PROGRAM;

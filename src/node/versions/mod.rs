@@ -14,7 +14,7 @@
 //! | `reports` | members tell each other their versions |
 //! | `activation` | the upgrade of a running cluster, and the first entry of a new one |
 //! | `floor` | data that is too old to be served |
-//! | `automatic`, `outlook` | the upgrade that needs no command |
+//! | `automatic` | the upgrade that needs no command |
 //!
 //! Limit: a node may return to its old program just after it has answered in step 3. It then stops
 //! at the entry, with [`RunError::Incompatible`](super::RunError::Incompatible), and keeps its data.
@@ -22,8 +22,6 @@
 mod activation;
 mod automatic;
 mod floor;
-mod outlook;
 mod reports;
 
 pub(super) use automatic::Initiator;
-pub(super) use outlook::{Outlook, Readiness};

@@ -106,7 +106,7 @@ pub async fn play(
 ) -> Result<(Workload, Attendants), Violation> {
     let Schedule { settings, faults, clients, upgrade: steps, .. } = schedule;
     let upgrades = steps.is_some();
-    cluster.configure_upgrades(&settings);
+    cluster.configure_upgrades(settings.upgrade_after_millis, settings.previous_format);
     for id in 1..=cluster.size() {
         cluster.install(id, upgrades);
         cluster.world().disk(&host(id)).set_latency(micros(settings.disk_micros));

@@ -12,7 +12,7 @@ use crate::raft::NodeId;
 /// A member's part in the next upgrade. It ends the member's report while its program supports a
 /// version that is not active. Readers ignore further bytes, so fields can be appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::node) struct Readiness {
+pub(super) struct Readiness {
     pub(super) newest: Version,
     /// The time until the member's process has run long enough.
     pub(super) wait: Duration,
@@ -32,7 +32,7 @@ pub(super) enum Answer {
 
 /// The reason why the leader does not activate a version. The first reason that applies counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::node) enum Obstacle {
+pub(super) enum Obstacle {
     /// These members hold this version of the machine.
     Held(Vec<NodeId>, u32),
     Silent(Vec<NodeId>),
@@ -43,7 +43,7 @@ pub(in crate::node) enum Obstacle {
 }
 
 /// The time until the upgrade is due, or the reason why it is not.
-pub(in crate::node) type Outlook = Result<Duration, Obstacle>;
+pub(super) type Outlook = Result<Duration, Obstacle>;
 
 /// The outlook for the upgrade from `active` to `newest`. `answers` has every member.
 pub(super) fn outlook(
