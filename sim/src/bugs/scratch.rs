@@ -147,9 +147,12 @@ impl Scratch {
     pub(super) fn build(&self) -> Result<(), Failure> {
         let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let mut build = Command::new(cargo);
+        // Inside the copy, cargo would add the flags of both config files, and so share no build.
         build
-            .current_dir(&self.tree)
-            .args(["build", "--quiet", "--bin", "sim", "--target-dir"])
+            .current_dir(&self.root)
+            .args(["build", "--quiet", "--bin", "sim", "--manifest-path"])
+            .arg(self.tree.join("Cargo.toml"))
+            .arg("--target-dir")
             .arg(self.target());
         match self.profile {
             Profile::Sim => build.args(["--profile", "sim", "--package", "yakt-sim"]),
