@@ -238,7 +238,7 @@ fn replace(cluster: &mut Cluster, leader: u64, id: u64, program: Program<'_>) {
 fn five(program: Program<'_>) -> Cluster {
     let mut cluster = Cluster::plan(program.0, crate::scratch_dir(), 5);
     // With the default timeouts, a stall of 80 ms on a busy machine can cost a term.
-    cluster.flags = &["--heartbeat-interval", "200"];
+    cluster.flags = &["--heartbeat-interval", "150"];
     (1..=5).for_each(|id| start(&mut cluster, id, program));
     cluster.wait_until_whole();
     cluster
