@@ -154,6 +154,13 @@ impl Scratch {
             .arg(self.tree.join("Cargo.toml"))
             .arg("--target-dir")
             .arg(self.target());
+        // Build scripts watch the variables that cargo has set for this program, and would run again.
+        for (name, _) in env::vars_os() {
+            let text = name.to_string_lossy();
+            if ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR"].iter().any(|it| text.starts_with(it)) {
+                build.env_remove(&name);
+            }
+        }
         match self.profile {
             Profile::Sim => build.args(["--profile", "sim", "--package", "yakt-sim"]),
             // A wrapper changes the file names of the workspace's crates. Without one, the copy
