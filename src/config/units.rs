@@ -29,7 +29,8 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     let signed = span.and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()).ok());
     signed.and_then(|signed| signed.try_into().ok()).ok_or_else(|| {
         "expected a duration such as 7d, 1.5h or 1h30m; the units are w, d, h, m, s and ms, in \
-         lower case and in this order, and days and weeks must be whole"
+         lower case and in this order; only the last one may have a fraction, and days and weeks \
+         must be whole"
             .to_owned()
     })
 }
@@ -94,6 +95,7 @@ mod tests {
             (&["1h30", "1y", "1mo"], "the units are"),
             (&["1M", "7D", "1.5 S"], "lower case"),
             (&["30m1h", "1h1h"], "in this order"),
+            (&["1.5h30m"], "only the last one"),
             (&["1.5d", "0.5w"], "must be whole"),
         ] {
             for text in texts {

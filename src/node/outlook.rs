@@ -78,8 +78,8 @@ impl fmt::Display for Obstacle {
         match self {
             Self::Held(nodes, version) => write!(
                 f,
-                "machine version {version} is held by {}; restart without --hold-version to end the \
-                 hold",
+                "machine version {version} is held by {}; to end the hold, remove \
+                 YAKT_NODE_HOLD_VERSION or --hold-version there, and restart",
                 named(nodes)
             ),
             Self::Silent(nodes) => {

@@ -87,6 +87,15 @@ fn the_upgrade_is_due_in_ten_minutes_and_waits_for_a_dead_member() {
 
 #[test]
 #[ignore = "tier 2"]
+fn health_names_a_hold_that_does_not_prevent_the_upgrade() {
+    let mut cluster = Cluster::plan(yakt(), scratch_dir(), 1);
+    restart(&mut cluster, 1, &[HOLD]);
+    restart(&mut cluster, 1, &[(HOLD.0, "5")]);
+    until_it_says(&cluster, "health", "the hold of machine version 5 does not prevent the upgrade");
+}
+
+#[test]
+#[ignore = "tier 2"]
 fn a_hold_is_never_below_the_floor_nor_above_the_program() {
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 1);
     let said = cluster.command(1).env(HOLD.0, "6").output().expect("the binary");

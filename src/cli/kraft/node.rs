@@ -15,7 +15,8 @@ use crate::transport::Transport;
 
 #[derive(clap::Args)]
 pub(crate) struct Flags {
-    /// Keep the cluster at this machine version, so that its nodes can return to their old program
+    /// Keep the cluster at this machine version, such as 4 for release 0.5.0, so that its nodes can
+    /// return to their old program
     #[arg(long, value_name = "VERSION", help_heading = "Upgrades")]
     hold_version: Option<u32>,
     /// The time for which this node runs, before the cluster activates a new version by itself

@@ -112,7 +112,7 @@ impl<E: Env> Member<E> {
         })
     }
 
-    /// Advice about an upgrade that does not happen without an operator.
+    /// Advice about an upgrade that waits for an operator, or that a hold fails to prevent.
     pub(in crate::node) fn upgrade_warning(&self) -> Option<String> {
         if self.setup.floor().is_none() {
             let newest = self.supported_by_all()?;
@@ -124,7 +124,14 @@ impl<E: Env> Member<E> {
             (newest, Err(obstacle @ (Obstacle::Held(..) | Obstacle::Silent(_)))) => {
                 Some(format!("the upgrade to {newest} waits: {obstacle}"))
             }
-            _ => None,
+            (newest, _) => {
+                let active = self.active_version().machine;
+                let held = self.setup.held_version().filter(|held| *held != active)?;
+                Some(format!(
+                    "the hold of machine version {held} does not prevent the upgrade to {newest}; \
+                     to keep the way back, hold the active version {active}"
+                ))
+            }
         }
     }
 

@@ -28,7 +28,7 @@ pub(crate) fn pem_text(bytes: &[u8]) -> Result<String, String> {
     // skip it could undo revocations.
     let ascii = bytes.iter().copied().filter(|byte| (1..0x80).contains(byte)).map(char::from);
     if ascii.collect::<String>().matches(BEGIN).count() > markers {
-        return Err("a part of the file is in another encoding; save all of it as UTF-8".to_owned());
+        return Err("the file or a part is in another encoding; save all of it as UTF-8".to_owned());
     }
     if markers == 0 && !text.trim().is_empty() {
         return Err(format!("the file is not PEM; {OTHER_FORMATS}"));

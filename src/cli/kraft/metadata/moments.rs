@@ -32,8 +32,8 @@ pub(super) fn parse(text: &str, now: Timestamp) -> Result<Period, String> {
     found.or_else(|| parse_duration(age).ok().map(|age| Period::at(ago(age)))).ok_or_else(|| {
         format!(
             "{text:?} is not a time; give an age such as 2h or 7d (the units are w, d, h, m, s and \
-             ms), seconds since 1970, or a date such as 2026-03-02, \"2026-03-02 09:14:51 UTC\" or \
-             2026-03-02T10:14+01:00"
+             ms), seconds since 1970 (not milliseconds), or a date such as 2026-03-02, \
+             \"2026-03-02 09:14:51 UTC\" or 2026-03-02T10:14+01:00 (no space before the offset)"
         )
     })
 }
