@@ -4,7 +4,7 @@
 //! then is its program, and [`Remote`] its client. `examples/app` is a lock service with its
 //! simulation in a hundred lines. One level lower, a program runs a [`Node`](node::Node) itself.
 //! YAKt's own machine is the metadata of a Kafka-like cluster: brokers, topics, partitions and
-//! producers ([`kraft`]).
+//! producers ([`metadata`]).
 //!
 //! A node is generic over its environment, [`Env`](env::Env): network, time, disk and randomness.
 //! The same node runs in two environments:

@@ -57,6 +57,7 @@ mod caught;
 mod disk_space;
 mod named_file;
 mod pauses;
+#[cfg(any(feature = "http", feature = "tls"))]
 pub(crate) mod text_file;
 mod tokio_env;
 mod usage;
@@ -69,6 +70,7 @@ pub(crate) use caught::{panic_message, panics_are_caught};
 pub use disk_space::DiskSpace;
 pub use named_file::NamedFile;
 pub(crate) use pauses::Pauses;
+#[cfg(any(feature = "http", feature = "tls"))]
 pub(crate) use text_file::read_text;
 pub use tokio_env::TokioEnv;
 pub use usage::Usage;

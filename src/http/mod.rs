@@ -1,6 +1,6 @@
 //! HTTP for a service that embeds a node: its server, the routes about the cluster, and errors.
 //!
-//! [`cluster_router`] has the routes that any state machine needs. [`server`] runs an axum
+//! [`cluster_router`] has the routes that any state machine needs. `server` runs an axum
 //! [`Router`] over any environment's byte streams.
 //!
 //! The metadata's endpoints use only the public parts of this module, so your service can use
@@ -9,13 +9,13 @@
 //! | part | purpose |
 //! |---|---|
 //! | [`Problem`], [`Code`] | errors with stable codes |
-//! | [`body`], [`query`], [`fields`], [`extract`] | parsing of requests, with errors that name the field |
-//! | [`validation`] | `validateOnly` |
-//! | [`events`] | streams of Server-Sent Events |
+//! | `body`, `query`, `fields`, `extract` | parsing of requests, with errors that name the field |
+//! | `validation` | `validateOnly` |
+//! | `events` | streams of Server-Sent Events |
 //! | [`idempotency`] | the header `Idempotency-Key` |
 //! | [`access`] | the roles that may call a route, and the caller |
 //! | [`protect`] | checks of the headers `Host` and `Origin` |
-//! | [`description`] | an `OpenAPI` document with the errors of each endpoint |
+//! | `description` | an `OpenAPI` document with the errors of each endpoint |
 //!
 //! Rules for all endpoints:
 //!

@@ -90,7 +90,7 @@ pub enum RunError {
     #[error("node {0} was removed from the cluster. If it is started again, it asks to join again")]
     Removed(NodeId),
     /// The data directory has lost entries, or its history differs from the cluster's: see
-    /// [`guard`](crate::raft::guard).
+    /// `guard`.
     #[error(transparent)]
     Breach(#[from] Breach),
     /// The directory or the cluster has intact data that this program cannot read. The directory
@@ -315,7 +315,7 @@ pub enum BackupError {
     /// The latest state could not be read.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// This node already holds [`BACKUPS_MAX`](super::BACKUPS_MAX) backups in memory.
+    /// This node already holds two backups in memory.
     #[error("this node is already making backups; try again later, or ask another node")]
     Busy,
     /// The state cannot be encoded and read back, which is a bug in the machine.

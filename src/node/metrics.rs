@@ -22,7 +22,7 @@ fn signed(number: u64) -> i64 {
 }
 
 impl<E: Env, M: Machine> Node<E, M> {
-    /// Adds a service's own metrics to every [`scrape`](Self::scrape). `source` gets the state at
+    /// Adds a service's own metrics to every `scrape`. `source` gets the state at
     /// the reported index, and must be quick. See [`metrics`](crate::metrics) for an example.
     pub fn add_metrics(&self, source: impl Fn(&mut Scrape, &M) + Send + Sync + 'static) {
         let mut sources = self.parts.sources.lock();

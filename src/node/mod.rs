@@ -393,7 +393,7 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     /// Like [`read`](Self::read), for callers that need the cluster time. A linearizable read
     /// returns a state whose last stamp (the cluster time of its last command) is at most
-    /// [`TIME_RESOLUTION`] old.
+    /// one second old.
     ///
     /// # Errors
     ///
@@ -602,7 +602,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// Whether this node is a member, knows a live leader, has applied all entries that it knows to
-    /// be committed, and is not stopping. Unlike [`serves`](Self::serves), it may be true before a
+    /// be committed, and is not stopping. Unlike `serves`, it may be true before a
     /// new cluster has activated its version.
     #[must_use]
     pub fn is_ready(&self) -> bool {

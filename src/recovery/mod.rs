@@ -47,7 +47,7 @@ mod trial;
 pub use backup::Backup;
 pub use summary::{Summary, SummaryMember};
 pub use survivor::Survivor;
-pub(crate) use trial::TrialError;
+pub use trial::{Trial, TrialError};
 
 pub use crate::raft::backup::InvalidBackup;
 

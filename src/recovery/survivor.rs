@@ -59,7 +59,7 @@ impl Survivor {
     }
 
     /// Whether an earlier run found that the directory lacks acknowledged entries.
-    pub(crate) const fn is_condemned(&self) -> bool {
+    pub const fn is_condemned(&self) -> bool {
         self.contents.is_condemned
     }
 
@@ -89,7 +89,7 @@ impl Survivor {
     /// # Errors
     ///
     /// See [`RecoveryError`].
-    pub(crate) async fn accept_results<E: Env>(self, env: &E) -> Result<(), RecoveryError> {
+    pub async fn accept_results<E: Env>(self, env: &E) -> Result<(), RecoveryError> {
         let directory = Directory::new(env, &self.dir);
         blocking(env, move || {
             if directory.read()?.is_none_or(|now| now.last() != Some(self.last)) {

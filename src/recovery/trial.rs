@@ -9,7 +9,7 @@ use crate::raft::Incompatible;
 /// The extent of a trial that has passed.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub(crate) struct Trial {
+pub struct Trial {
     /// The number of replayed entries.
     pub entries: u64,
     /// The number of outputs that were compared with stored ones.
@@ -23,7 +23,7 @@ pub(crate) struct Trial {
 /// The reason why a program must not be rolled out.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
-pub(crate) enum TrialError {
+pub enum TrialError {
     /// The program cannot read the data, panics, or has other results.
     #[error(transparent)]
     Replay(#[from] Incompatible),
@@ -39,7 +39,7 @@ impl Survivor {
     /// # Errors
     ///
     /// See [`TrialError`].
-    pub(crate) fn try_program<M: Machine>(&self) -> Result<Trial, TrialError> {
+    pub fn try_program<M: Machine>(&self) -> Result<Trial, TrialError> {
         let mut stored = self.contents.results.clone();
         let mut state = self.replay::<M>(u64::MAX, &mut stored)?;
         let examined = examine(&state).map_err(TrialError::Machine)?;

@@ -418,7 +418,7 @@ pub enum Fault {
     /// Each step begins after the previous one has ended.
     Steps(Vec<Step>),
     /// The earlier faults end, and all nodes lose their disks. The operator restores the last
-    /// [`Step::Backup`] by the manual. Later faults wait for that.
+    /// `Step::Backup` by the manual. Later faults wait for that.
     RestoreBackup,
     /// Like `RestoreBackup`, but the operator imports the copies of the state that the service's
     /// own hosts keep, such as Kafka's brokers. The hosts in `without` are left out.

@@ -43,7 +43,7 @@ pub(super) const EXIT_LIVENESS: u8 = 11;
 pub enum Piece {
     /// A scenario.
     Scenario(Scenario),
-    /// A run that fails on purpose: see [`selftest`](super::selftest).
+    /// A run that fails on purpose: see `selftest`.
     Selftest(Selftest),
 }
 

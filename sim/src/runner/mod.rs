@@ -84,7 +84,7 @@ pub struct Runner {
 pub struct Wants<'a> {
     /// The file for its trace, with one line for each event.
     pub trace: Option<&'a Path>,
-    /// The file for its report: see [`report`](crate::report). After a panic or a hang, the report
+    /// The file for its report: see `report`. After a panic or a hang, the report
     /// covers the time until then. No report is written if the process dies without a panic, for
     /// example by a signal.
     pub report: Option<&'a Path>,

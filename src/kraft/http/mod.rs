@@ -88,7 +88,7 @@ mod write;
 
 pub use openapi::openapi;
 
-/// Every endpoint, answered by `node` through a new [`Service`].
+/// Every endpoint, answered by `node` through a new `Service`.
 ///
 /// # Panics
 ///

@@ -167,7 +167,7 @@ pub struct KafkaOptions {
 
 impl KafkaOptions {
     /// Kafka's defaults, for a listener that brokers reach at `addr`, a `HOST:PORT`.
-    #[expect(clippy::missing_panics_doc, reason = "the constants are legal")]
+    #[allow(clippy::missing_panics_doc, reason = "the constants are legal")]
     pub fn new(addr: impl Into<String>) -> Self {
         Self {
             addr: addr.into(),

@@ -1,7 +1,7 @@
 //! The metadata of a Kafka-like cluster: brokers, topics, partitions, configs, features and
 //! producers.
 //!
-//! [`State`] is a [`Machine`](crate::machine::Machine). Its commands and rules follow KRaft's
+//! `State` is a [`Machine`](crate::machine::Machine). Its commands and rules follow KRaft's
 //! controller. It does no I/O, reads no clock and generates no random number.
 //!
 //! # How a command changes the state
@@ -12,13 +12,13 @@
 //!             └─────▶ Rejection
 //! ```
 //!
-//! 1. `decide` compares the command with the state. The result is a [`Rejection`], or a reply and
-//!    a list of entries. A bare [`Change`] has the effect of `Command::Plain`.
+//! 1. `decide` compares the command with the state. The result is a `Rejection`, or a reply and
+//!    a list of entries. A bare `Change` has the effect of `Command::Plain`.
 //! 2. The state replays each entry. Every change of the state is described by an entry.
 //! 3. The inner types are private, and can grow. Callers get replies and entries as [`Record`]s.
 //!
-//! Records have consecutive offsets. Only a restore, a recovery and the start of [`KafkaMode`] leave
-//! a gap. The records of one command are a [`Batch`].
+//! Records have consecutive offsets. Only a restore, a recovery and the start of `KafkaMode` leave
+//! a gap. The records of one command are a `Batch`.
 //!
 //! ```
 //! # use yakt::internal::metadata::{Change, CreateTopic, State};
@@ -49,7 +49,7 @@
 //! | `state` | the objects, their indexes, and the form of a snapshot |
 //! | `command`, `record`, `rejection` | the input and the outputs |
 //! | `random` | the pseudo-random numbers of a placement |
-//! | `value`, [`limits`] | checked values and their limits |
+//! | `value`, `limits` | checked values and their limits |
 //!
 //! `migrate` contains the earlier versions of the machine. Its parts belong to several layers.
 //!
@@ -57,7 +57,7 @@
 //!
 //! The *live image* contains all existing objects, except closed (unregistered or replaced)
 //! brokers. The *complete metadata* also contains the closed brokers and all changes of
-//! registrations. [`snapshot_kind`] decides which view a poller gets.
+//! registrations. `snapshot_kind` decides which view a poller gets.
 
 mod command;
 mod config;

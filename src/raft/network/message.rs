@@ -79,7 +79,7 @@ pub enum Request<E: Env> {
         request: AppendEntriesRequest<TypeConfig<E>>,
         /// The last entry that the receiving node has acknowledged to this leader in this term. If
         /// the node's log lacks this entry, the node has lost data: see
-        /// [`guard`](crate::raft::guard).
+        /// `guard`.
         #[serde(with = "wire")]
         acknowledged: Option<EntryId>,
     },
@@ -197,7 +197,7 @@ pub enum Response<E: Env> {
     /// Answers `ReadIndex`: the reader must first apply the log up to this index.
     ReadIndex(ReadIndex),
     /// Answers `ReadIndex`: the reader's state is not part of the leader's history. See
-    /// [`guard`](crate::raft::guard). The value is the position of the leader's state.
+    /// `guard`. The value is the position of the leader's state.
     OtherHistory(Option<Position>),
     /// Answers `Identify`: the id of the cluster.
     Cluster(Uuid),

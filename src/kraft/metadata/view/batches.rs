@@ -13,7 +13,7 @@ use crate::kraft::metadata::{Record, RecordOffset, Timestamp, TopicName, Uuid};
 pub struct Batch {
     /// The offset of the first record. The offsets of the other records follow without gaps.
     pub offset: RecordOffset,
-    /// The stamp of the command. [`Replicated::term_at`](crate::machine::Replicated::term_at) finds
+    /// The stamp of the command. `Replicated::term_at` finds
     /// its Raft term.
     pub stamp: Timestamp,
     /// All entries that the state keeps.
