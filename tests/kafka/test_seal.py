@@ -150,6 +150,8 @@ class ReleasedSeal(SealCase):
         broker.configure("broker", f"controller.quorum.bootstrap.servers={self.addr(1, 3)}")
         until("its session is over", lambda: self.status(5) == "FENCED", 180)
         self.start_servers(broker)
+        self.expect("retire 0,1,2", 1, "without having read the seal")
+        self.expect("takeover --stopped 0,1,2", 0, "leading")
         self.expect("retire 0,1,2", 0, "no signpost")
         self.assert_one_quorum_has_the_message()
         self.wait_until_healthy()
