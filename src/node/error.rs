@@ -89,8 +89,7 @@ pub enum RunError {
     /// This node was a member and was removed.
     #[error("node {0} was removed from the cluster. If it is started again, it asks to join again")]
     Removed(NodeId),
-    /// The data directory has lost entries, or its history differs from the cluster's: see
-    /// `guard`.
+    /// The data directory has lost entries, or its history differs from the cluster's.
     #[error(transparent)]
     Breach(#[from] Breach),
     /// The directory or the cluster has intact data that this program cannot read. The directory

@@ -18,7 +18,7 @@ pub use timing::*;
 /// The settings that an operator may change. Simulations change them to make rare events frequent.
 ///
 /// ```
-/// use yakt::internal::raft::config::RaftOptions;
+/// use yakt::node::RaftOptions;
 ///
 /// let options = RaftOptions::DEFAULT.with_snapshot_entries(5_000).with_log_entries_kept(100);
 /// assert_eq!(options.snapshot_entries, 5_000);
