@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::quote::shortened;
 
+/// The name of an HTTP client that has not signed in.
+pub(crate) const ANONYMOUS: &str = "anonymous";
+
 tokio::task_local! {
     /// It is set only while a handler is polled, so it needs no runtime of tokio.
     static VISIT: Arc<Visit>;

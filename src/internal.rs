@@ -2,6 +2,11 @@
 //!
 //! Each module here has the name of the module that defines its items. Any release may change them.
 
+#[cfg(feature = "http")]
+pub mod app {
+    pub use crate::app::events::is_shown;
+}
+
 pub mod codec {
     pub use crate::codec::{FORMAT_VERSION, decode_versioned, encode_versioned, encoded_len};
 }
@@ -55,5 +60,7 @@ pub mod raft {
 
 pub mod transport {
     pub use crate::transport::Transport;
+    #[cfg(feature = "authority")]
+    pub use crate::transport::cluster_key::ClusterKey;
     pub use crate::transport::internal::*;
 }

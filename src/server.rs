@@ -13,7 +13,7 @@ use crate::env::{Env, Listener};
 use crate::http;
 use crate::machine::Machine;
 use crate::node::{AnyNode, Node, RunError};
-use crate::transport::{TlsMode, is_exposed};
+use crate::transport::TlsMode;
 
 /// Longest time that the HTTP server may take to stop after the node.
 const DRAIN_LIMIT: Duration = Duration::from_secs(5);
@@ -30,7 +30,8 @@ static _COMPILED: fn(AnyNode<crate::env::TokioEnv>, tokio::net::TcpListener) =
     |node, listener| drop(run_any(node.clone(), listener, http::cluster_router(node)));
 
 /// Runs `node`, with any machine, and serves `router` on `http_addr` until the node stops.
-/// [`Node::stop`] stops both.
+/// [`Node::stop`] stops both. An address beyond loopback needs
+/// [security](crate::node::NodeOptions::insecure).
 ///
 /// The routes are served for the node's whole lifetime. So a node can report that it is waiting to
 /// join a cluster, and a stopping node can answer its requests in progress.
@@ -86,9 +87,12 @@ async fn run_both<E: Env>(
     listener: E::Listener,
     router: Router,
 ) -> Result<(), RunError> {
-    if let Ok(addr) = listener.local_addr() {
-        tracing::info!(node = node.id(), %addr, "serving HTTP");
-        warn_if_open(&node, &addr);
+    let addr = listener.local_addr().unwrap_or_default();
+    tracing::info!(node = node.id(), %addr, "serving HTTP");
+    let is_exposed = !node.env().is_loopback(&addr);
+    node.protection().describe(|posture| posture.exposes_http = Some(is_exposed));
+    if is_exposed && node.transport().http_mode() != Some(TlsMode::Require) {
+        tracing::warn!(%addr, "the HTTP port does not require TLS, so the network can read its traffic");
     }
     let prefixes = Arc::new(http::Prefixes::of(&router));
     let scope = http::access::Scope::Server(Arc::clone(&prefixes));
@@ -117,15 +121,4 @@ async fn run_both<E: Env>(
         Select2::First(()) | Select2::Second(_) => {}
     }
     result
-}
-
-/// Warns if other machines reach the HTTP port at `addr`, and it is not protected.
-fn warn_if_open<E: Env>(node: &AnyNode<E>, addr: &str) {
-    if is_exposed(addr) && !node.options().authenticates {
-        tracing::warn!(%addr, "the HTTP port has no authentication, so every program that reaches it is an admin; see --auth");
-        node.exposures().lock().push("the HTTP port as admins; restart with --auth");
-    }
-    if is_exposed(addr) && node.transport().http_mode() != Some(TlsMode::Require) {
-        tracing::warn!(%addr, "the HTTP port does not require TLS, so the network can read its traffic; see --tls-cert");
-    }
 }

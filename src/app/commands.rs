@@ -1,23 +1,21 @@
 //! `POST /propose`.
 
-use std::time::Duration;
-
 use axum::extract::{Request, State};
-use axum::http::HeaderValue;
 use axum::http::request::Parts;
 use axum::response::Response;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::protocol::{DOUBT_HEADER, VERSION_HEADER, oldest_form};
+use super::protocol::{VERSION_HEADER, oldest_form};
+use super::trace::Trace;
 use super::{App, exact};
-use crate::env::{Env, catch_bug, rt};
+use crate::env::{Env, catch_bug};
 use crate::http::access::Principal;
 use crate::http::body::{json_answer, read_json};
 use crate::http::fields::Reading;
-use crate::http::idempotency::{IDEMPOTENCY_KEY, key_of};
+use crate::http::idempotency::{IDEMPOTENCY_KEY, key_of, number};
 use crate::http::{Code, Problem, validation, warn_of_ignored};
-use crate::machine::IdempotencyKey;
-use crate::node::attribution::{as_caller, source};
+use crate::machine::Version;
+use crate::node::attribution::as_caller;
 use crate::node::{Consistency, Node, ProposeError, REQUEST_DEADLINE};
 
 pub(super) async fn propose<E: Env, A: App>(
@@ -38,22 +36,16 @@ async fn answer<E: Env, A: App>(
     let (head, body) = request.into_parts();
     let body = read_json::<E>(&head.headers, body).await?;
     let mut reading = reading_of(&head, A::VERSION)?;
-    let command = unless_panic(|| reading.read(&body))??;
+    let (command, has_effect_id) =
+        Trace::IdRead.is_left_by(|| unless_panic(|| reading.read(&body)));
+    let command = command??;
     caller.require(unless_panic(|| A::command_needs(&command))?)?;
     refuse_checks(&head, &reading)?;
     warn_of_ignored(&head.extensions, reading.ignored());
     let is_keyed = head.headers.contains_key(IDEMPOTENCY_KEY);
     let key = key_of(&head, &is_keyed.then(|| hash::<A>(&command)).transpose()?.into())?;
-    let earlier = match (&key, number(&head, DOUBT_HEADER)?) {
-        (Some(key), Some(age)) => {
-            earlier_output(&node, key, Duration::from_secs(age.into())).await?
-        }
-        _ => None,
-    };
-    let output = match earlier {
-        Some(output) => output,
-        None => node.propose(&command, key, REQUEST_DEADLINE).await.map_err(problem_of)?,
-    };
+    refuse_results(&node, &caller, &command, has_effect_id).await?;
+    let output = node.propose(&command, key, REQUEST_DEADLINE).await.map_err(problem_of)?;
     // Any other error would tell the caller that nothing was changed.
     let is_exact = head.headers.contains_key(exact::HEADER);
     catch_bug(|| exact::write(&output, is_exact)).flatten().map(json_answer).map_err(|error| {
@@ -87,29 +79,29 @@ fn problem_of(error: ProposeError) -> Problem {
     Problem::new(Code::INVALID_BODY, format!("the command cannot be stored: {reason}"))
 }
 
-/// The output of an attempt with `key` that began at most `age` ago. Fails if a flood of other keys
-/// may have displaced it, because the retry would then be applied a second time.
-async fn earlier_output<E: Env, A: App>(
+/// Keeps all but admins from finishing an effect that may never have run. Only a command that names
+/// an effect can do that, so only such a command is tried on a copy of the state.
+async fn refuse_results<E: Env, A: App>(
     node: &Node<E, A>,
-    key: &IdempotencyKey,
-    age: Duration,
-) -> Result<Option<A::Output>, Problem> {
-    let begun = rt::now::<E>();
-    let state = node.read(Consistency::Linearizable, REQUEST_DEADLINE).await?;
-    let output = state.remembered_output(source::<A>().as_ref(), key);
-    if output.is_none() && !state.remembers_keys_for(age + (rt::now::<E>() - begun)) {
-        let detail = "the nodes may have forgotten the key of the first attempt; read the state";
-        return Err(Problem::new(Code::OUTCOME_UNKNOWN, detail));
+    caller: &Principal,
+    command: &A::Command,
+    has_effect_id: bool,
+) -> Result<(), Problem> {
+    if !has_effect_id || caller.is_admin() {
+        return Ok(());
     }
-    Ok(output)
-}
-
-/// The value of the header `name`.
-fn number(head: &Parts, name: &str) -> Result<Option<u32>, Problem> {
-    let wrong =
-        || Problem::new(Code::MALFORMED_HEAD, format!("{name}: expected a number, such as 2"));
-    let read = |value: &HeaderValue| value.to_str().ok()?.parse().ok();
-    head.headers.get(name).map(|value| read(value).ok_or_else(wrong)).transpose()
+    let view = node.read(Consistency::Linearizable, REQUEST_DEADLINE).await?;
+    let (now, id) = (view.state.last_stamp().next(), caller.stored().into());
+    let active = view.state.active_version();
+    let reads_caller = A::CALLER_SINCE.is_some_and(|it| active.includes(Version::with_callers(it)));
+    let (tried, finishes) = Trace::Finished.is_left_by(|| {
+        unless_panic(|| {
+            let mut copy = A::clone(&view.state);
+            if reads_caller { copy.apply_as(now, &id, command) } else { copy.apply(now, command) }
+        })
+    });
+    tried?;
+    if finishes { Err(caller.forbidden("send the result of an effect")) } else { Ok(()) }
 }
 
 /// The way to read the command, in a program whose machine has the version `newest`.

@@ -25,14 +25,14 @@ use self::protocol::{FOLLOW, PROPOSE, QUERY};
 use self::queries::Queries;
 use crate::access::Need;
 use crate::env::Env;
-use crate::http::access::{declare, declare_posted_read};
+use crate::http::access::{declare_built_in, declare_posted_read};
 use crate::http::{cluster_routes_of, console, protect_library, with_fallbacks};
 use crate::machine::{CallerId, Machine, Timestamp};
 use crate::node::Node;
 
 mod commands;
 pub(crate) mod effects;
-mod events;
+pub(crate) mod events;
 pub(crate) mod exact;
 mod follow;
 mod openapi;
@@ -40,6 +40,7 @@ mod parts;
 pub(crate) mod protocol;
 mod queries;
 mod timers;
+mod trace;
 
 pub use self::effects::{EffectId, Effects, Outbox, run_effects};
 pub use self::events::{EventLog, EventPosition, Events, event_router};
@@ -111,7 +112,8 @@ pub trait App: Machine {
         Need::Read
     }
 
-    /// Further routes. Each needs the role `admin`, unless you [declare] another one.
+    /// Further routes. Each needs the role `admin`, unless you
+    /// [declare](crate::http::access::declare) another one.
     ///
     /// This is called once, before `node` runs. So it may also [add metrics](Node::add_metrics), or
     /// [work for the leader](Node::serve_as_leader).
@@ -140,12 +142,12 @@ pub trait App: Machine {
 pub fn router<E: Env, A: App>(node: Node<E, A>) -> Router {
     node.run_timers_as_leader(Arc::new(timers::Timers));
     // The handlers check the role that the command or the query needs.
-    declare(&node, Method::POST, PROPOSE, Need::Read);
+    declare_built_in(&node, Method::POST, PROPOSE, Need::Read);
     declare_posted_read(&node, QUERY);
     declare_posted_read(&node, FOLLOW);
     // A caller with the wrong method gets 405, and is not asked for the role `admin`.
     for path in [PROPOSE, QUERY, FOLLOW] {
-        declare(&node, Method::GET, path, Need::Read);
+        declare_built_in(&node, Method::GET, path, Need::Read);
     }
     let queries = Queries::new(node.clone());
     let calls = [

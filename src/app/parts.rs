@@ -7,9 +7,9 @@ pub(super) fn parse_pair(text: &str) -> Option<(u64, u64)> {
 }
 
 /// Gives a type of two numbers one text in JSON, which no client rounds. `$error` is the message
-/// for any other text.
+/// for any other text. `$on_read` runs whenever a value is deserialized.
 macro_rules! pair_as_text {
-    ($name:ident, $error:literal) => {
+    ($name:ident, $error:literal $(, $on_read:expr)?) => {
         impl std::fmt::Display for $name {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 write!(f, "{}-{}", self.0, self.1)
@@ -44,6 +44,7 @@ macro_rules! pair_as_text {
 
         impl<'de> serde::Deserialize<'de> for $name {
             fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+                $($on_read;)?
                 if from.is_human_readable() {
                     String::deserialize(from)?.parse().map_err(serde::de::Error::custom)
                 } else {

@@ -33,9 +33,6 @@ pub(super) const OTHER_HISTORY: Code = Code::new(
 /// command's new fields, and apply the rest.
 pub(crate) const VERSION_HEADER: &str = "yakt-version";
 
-/// In a retry: the seconds since the first attempt that may have had an effect.
-pub(crate) const DOUBT_HEADER: &str = "yakt-retry-age";
-
 /// The event of [`FOLLOW`] whose data is an answer.
 pub(crate) const ANSWER_EVENT: &str = "answer";
 

@@ -8,11 +8,12 @@ use std::time::Duration;
 use clap::Subcommand;
 
 use super::files::{PRIVATE, PUBLIC, save};
-use super::{Failure, print, table};
+use super::{Failure, key, print, table};
 use crate::access::AccessRole;
 use crate::config::host_name;
 use crate::env::{Env, TokioEnv, rt};
 use crate::program_name::PROGRAM;
+use crate::remote::settings::variable;
 use crate::transport::authority::{Authority, Key, Validity};
 use crate::transport::{Certificate, NODE_UNIT, read_pem};
 
@@ -20,15 +21,19 @@ use crate::transport::{Certificate, NODE_UNIT, read_pem};
 pub(super) const AUTHORITY_DAYS: u32 = 3_650;
 
 /// Days for which another certificate is valid by default.
-const LEAF_DAYS: u32 = 365;
+pub(super) const LEAF_DAYS: u32 = 365;
 
-/// Create a certificate authority, and certificates for nodes and clients.
+/// Create and revoke certificates, with the cluster's key or with an authority of its own.
 ///
-/// The directory holds ca.pem, the authority's key ca.key, the list of revoked certificates crl.pem,
+/// With the key, NAME.pem is all that a client needs, and crl.pem lies beside the key. Otherwise, the
+/// directory holds ca.pem, the authority's key ca.key, the list of revoked certificates crl.pem,
 /// and NAME.pem with each certificate and its key. Keep ca.key away from the nodes.
 #[derive(clap::Args)]
 pub(crate) struct Args<C: Subcommand> {
-    /// The directory of the authority
+    /// The cluster's key [env: `YAKT_CLUSTER_KEY`, unless the directory has an authority]
+    #[arg(long, value_name = "FILE", global = true)]
+    cluster_key: Option<PathBuf>,
+    /// The directory of the certificates, and of their authority
     #[arg(long, value_name = "DIR", default_value = ".", global = true)]
     dir: PathBuf,
     /// Days for which the certificate is valid [default: 365, and 3650 for an authority]
@@ -91,7 +96,7 @@ impl Extension for Infallible {
     }
 }
 
-fn name(text: &str) -> Result<String, String> {
+pub(super) fn name(text: &str) -> Result<String, String> {
     let is_legal = |c: char| c.is_ascii_alphanumeric() || "-._@".contains(c);
     if ["ca", "crl"].contains(&text.to_ascii_lowercase().as_str()) {
         return Err(format!("{text}.pem belongs to the authority; choose another name"));
@@ -113,12 +118,17 @@ pub(super) fn host(text: &str) -> Result<String, String> {
     }
 }
 
-fn validity(days: u32) -> Validity {
+/// The organizational unit of a client with this `role`.
+pub(super) fn unit_of(role: Option<AccessRole>) -> String {
+    role.map_or_else(|| "kafka".to_owned(), AccessRole::unit)
+}
+
+pub(super) fn validity(days: u32) -> Validity {
     Validity::new(TokioEnv.wall_clock(), Duration::from_hours(24) * days)
 }
 
-/// The directory of an authority.
-pub(super) struct Folder(pub(super) PathBuf);
+/// The directory of an authority, and the cluster's key if that stands in for the authority.
+pub(super) struct Folder(pub(super) PathBuf, pub(super) Option<PathBuf>);
 
 impl Folder {
     pub(super) fn pem(&self, name: &str) -> PathBuf {
@@ -153,9 +163,12 @@ impl Folder {
     }
 
     fn open(&self) -> Result<Authority, Failure> {
+        if let Some(path) = &self.1 {
+            return Ok(key::read(path)?.signer()?);
+        }
         if !self.key().exists() {
             return Err(format!(
-                "{} does not exist; give the authority's --dir, or run `{PROGRAM} cert ca`",
+                "{} does not exist; give --cluster-key or the authority's --dir, or run `{PROGRAM} cert ca`",
                 self.key().display()
             )
             .into());
@@ -171,8 +184,10 @@ impl Folder {
         hosts: &[String],
         days: u32,
     ) -> Result<(), Failure> {
-        let pem = self.open()?.issue(name, unit, hosts, validity(days), Key::Random)?;
-        Self::write(&self.pem(name), pem.expose(), PRIVATE)
+        let authority = self.open()?;
+        let pem = authority.issue(name, unit, hosts, validity(days), Key::Random)?;
+        let trusted = if self.1.is_some() && hosts.is_empty() { authority.pem() } else { "" };
+        Self::write(&self.pem(name), &format!("{}{trusted}", pem.expose()), PRIVATE)
     }
 
     /// The certificates in `file`, which may also be a name in this directory.
@@ -199,8 +214,11 @@ impl Folder {
     }
 }
 
-pub(super) fn run(Args { dir, days, force, command }: Args<impl Extension>) -> Result<(), Failure> {
-    let folder = Folder(dir);
+pub(super) fn run(
+    Args { cluster_key, dir, days, force, command }: Args<impl Extension>,
+) -> Result<(), Failure> {
+    let of_variable = variable("YAKT_CLUSTER_KEY").filter(|_| !dir.join("ca.key").exists());
+    let folder = Folder(dir, cluster_key.or(of_variable.map(PathBuf::from)));
     let (name, unit, hosts) = match command {
         Command::Ca => {
             folder.create(days.unwrap_or(AUTHORITY_DAYS))?;
@@ -211,9 +229,7 @@ pub(super) fn run(Args { dir, days, force, command }: Args<impl Extension>) -> R
         }
         Command::Node { name, host } => (name, NODE_UNIT.to_owned(), host),
         Command::Further(command) => command.subject(),
-        Command::Client { name, role } => {
-            (name, role.map_or_else(|| "kafka".to_owned(), AccessRole::unit), Vec::new())
-        }
+        Command::Client { name, role } => (name, unit_of(role), Vec::new()),
         Command::Revoke { files } => return revoke(&folder, &files),
         Command::Show { files } => return show(&folder, &files),
     };
@@ -241,7 +257,7 @@ fn revoke(folder: &Folder, files: &[PathBuf]) -> Result<(), Failure> {
         )
         .into());
     }
-    let path = folder.pem("crl");
+    let path = folder.1.as_ref().map_or(folder.pem("crl"), |key| key.with_file_name("crl.pem"));
     let earlier = if path.exists() { read_pem(&path)? } else { String::new() };
     if path.exists() && earlier.trim().is_empty() {
         return Err(format!(
@@ -257,7 +273,7 @@ fn revoke(folder: &Folder, files: &[PathBuf]) -> Result<(), Failure> {
         PUBLIC,
     )?;
     print::result(format_args!(
-        "revoked {}; copy {} to each node's --tls-crl, or append it if that has another authority's list",
+        "revoked {}; copy {} to each node, beside its key or authority, or to its --tls-crl; append it if that has another authority's list",
         revoked.iter().map(|it| it.subject.as_str()).collect::<Vec<_>>().join(" and "),
         path.display()
     ))

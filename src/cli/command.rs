@@ -8,8 +8,8 @@ use clap::{ArgMatches, FromArgMatches, Subcommand};
 use tokio::runtime::Builder;
 
 use super::{
-    Failure, cert, common, config, exit, health, members, memory, node, owner, print, recovery,
-    status, tokens, up,
+    Failure, cert, common, config, enforce, exit, founding, health, key, members, memory, node,
+    owner, print, recovery, status, tokens, up,
 };
 use crate::config::{Layers, Setting};
 use crate::env::{note_place, panics_are_caught};
@@ -37,10 +37,20 @@ pub(super) trait Commands:
 enum Command<S: Commands> {
     Node(node::Args<S::NodeFlags>),
     Config(config::Args<S::NodeFlags>),
+    /// Make an empty data directory the first node of a new cluster
+    ///
+    /// Beyond loopback, a node with an empty directory, security options and no -e does not start,
+    /// because it may have lost its disk. For a new cluster, run this command once with the options of
+    /// that node. Never put it into a unit file or a script that starts the node.
+    Init(node::Args<S::NodeFlags>),
     Up(up::Args<S::Up>),
     Health(health::Args),
     Status(status::Args),
+    /// Create and replace the key that secures a cluster
+    #[command(subcommand)]
+    Key(key::Command),
     Cert(cert::Args<S::Cert>),
+    Enforce(enforce::Args),
     /// Create, list and revoke tokens
     Tokens(common::Args<tokens::Command>),
     Remove(members::RemoveArgs),
@@ -95,7 +105,8 @@ impl Parsed {
     pub(super) fn with(all: clap::Command) -> Self {
         let mut words: Vec<_> = std::env::args_os().collect();
         let mut settings = Vec::new();
-        let name = words.get(1).filter(|name| *name == "node" || *name == "config");
+        let name =
+            words.get(1).filter(|name| *name == "node" || *name == "config" || *name == "init");
         // A service's own command may have one of these names.
         let is_of_node =
             |it: &&clap::Command| it.get_arguments().any(|arg| arg.get_id() == "ensemble");
@@ -122,6 +133,9 @@ impl Parsed {
             Command::Up(args) => up::run(args, &own.node_flags).await,
             Command::Health(args) => health::run::<S>(args).await,
             Command::Status(args) => status::run(args).await,
+            Command::Init(args) => founding::init::<S>(args).await,
+            Command::Key(command) => key::run(&command),
+            Command::Enforce(args) => enforce::run(args).await,
             Command::Cert(args) => cert::run(args),
             Command::Tokens(args) => tokens::run(args).await,
             Command::Remove(args) => members::remove(args).await,

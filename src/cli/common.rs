@@ -30,7 +30,7 @@ pub(super) struct Common {
     /// Only check a change, and do not make it
     #[arg(long, global = true)]
     pub(super) dry_run: bool,
-    /// Do not ask for a confirmation on a terminal
+    /// Confirm without a question; a script needs this for a step that can lose messages
     #[arg(short, long, global = true)]
     pub(super) yes: bool,
     #[command(flatten)]

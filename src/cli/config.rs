@@ -26,15 +26,9 @@ pub(super) fn run<S: node::Extension>(
     mut settings: Vec<Setting>,
 ) -> Result<(), Failure> {
     let node::Settings { options, http, further } = node::Settings::<S>::of(&args.node)?;
-    let transport = Transport::of_node(&TokioEnv, options.tls.clone(), &options.raft_addr);
+    let transport = Transport::of_node(&TokioEnv, options.own_tls(), &options.raft_addr);
     if let Some(fault) = transport.fault() {
         return Err(ConfigError::Usage(format!("TLS cannot be used: {fault}")).into());
-    }
-    let sharing = S::explain(further, &mut settings);
-    for addr in [&options.http_addr].into_iter().chain(&sharing) {
-        if let Err(why) = transport.check_host(addr) {
-            print::notice(format_args!("warning: the node advertises {addr}, but {why}\n"));
-        }
     }
     let quota = super::quota::choose(args.node.flags.quota());
     let derived = |key: &str| match key {
@@ -44,16 +38,23 @@ pub(super) fn run<S: node::Extension>(
         "http" => Some(http.clone()),
         "http-advertise" => Some(options.http_addr.clone()),
         "data" => Some(options.data.display().to_string()),
+        "cluster-key" => args.node.flags.key_file(&options.data).map(|it| it.display().to_string()),
+        "tls-mode" => options.tls.as_ref().map(|_| "require".to_owned()),
+        "auth" => options.tls.is_none().then(|| "false".to_owned()),
         "quota" => Some(quota.to_string()),
         _ => None,
     };
-    let rows = settings.into_iter().map(|mut setting| {
-        if setting.values.is_empty() {
-            setting.values.extend(derived(&setting.key));
+    for setting in settings.iter_mut().filter(|it| it.values.is_empty()) {
+        setting.values.extend(derived(&setting.key));
+    }
+    let sharing = S::explain(further, &mut settings);
+    for addr in [&options.http_addr].into_iter().chain(&sharing) {
+        transport.advertise(addr);
+        if let Err(why) = transport.check_host(addr) {
+            print::notice(format_args!("warning: the node advertises {addr}, but {why}\n"));
         }
-        setting.values.retain(|_| options.tls.is_some() || setting.key != "tls-mode");
-        setting
-    });
+    }
+    let rows = settings.into_iter();
     if args.json {
         let entry = |it: Setting| {
             let value = if it.is_list { json!(it.values) } else { json!(it.values.first()) };

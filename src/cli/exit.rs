@@ -39,9 +39,13 @@ pub(super) fn failed(error: &(dyn Error + 'static)) -> ExitCode {
         print::notice("For more information, try '--help'.\n");
     }
     match error.downcast_ref().and_then(ClientError::code) {
-        Some("tls_required") => print::notice("Give --tls-ca FILE, or set YAKT_TLS_CA.\n"),
+        Some("tls_required") => print::notice(
+            "Give --cluster-key FILE or --tls-ca FILE, or set YAKT_CLUSTER_KEY or YAKT_TLS_CA.\n",
+        ),
         Some("unauthenticated") => {
-            print::notice("Give --token-file or --tls-cert, or set YAKT_TOKEN or YAKT_TLS_CERT.\n");
+            print::notice(
+                "Give --cluster-key, --token-file or --tls-cert, or set its variable, such as YAKT_TOKEN.\n",
+            );
         }
         _ => {}
     }
@@ -62,6 +66,7 @@ pub(super) fn exit_code(error: &(dyn Error + 'static)) -> ExitCode {
         return ExitCode::from(USAGE_STATUS);
     }
     match error.downcast_ref() {
+        Some(RunError::Insecure(_) | RunError::NoCluster(_)) => ExitCode::from(USAGE_STATUS),
         Some(RunError::Removed(_)) => ExitCode::from(REMOVED_STATUS),
         Some(RunError::Breach(_) | RunError::Open(OpenError::Condemned)) => {
             ExitCode::from(CONDEMNED_STATUS)

@@ -1,8 +1,9 @@
 //! Writes files whole or not at all.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::fd::AsFd;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use super::print;
@@ -16,6 +17,33 @@ pub(super) const PUBLIC: u32 = 0o644;
 /// Replaces `file` in one step, and syncs it.
 pub(super) fn save(file: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     save_checked(file, bytes, mode, |_| Ok(()))
+}
+
+/// Like [`save`], for a file that exists. It keeps its owner and its mode, so that its readers can
+/// still open it.
+pub(super) fn save_as_before(file: &Path, bytes: &[u8]) -> io::Result<()> {
+    let (file, before) = (fs::canonicalize(file)?, fs::metadata(file)?);
+    save_checked(&file, bytes, PRIVATE, |written| {
+        std::os::unix::fs::fchown(&written, Some(before.uid()), Some(before.gid()))?;
+        written.set_permissions(before.permissions())
+    })
+}
+
+/// Makes `file` readable only by its owner, if it is a regular file.
+pub(super) fn conceal(file: &File) -> io::Result<()> {
+    let found = file.metadata()?;
+    if !found.is_file() || found.mode().trailing_zeros() >= 6 {
+        return Ok(());
+    }
+    file.set_permissions(Permissions::from_mode(found.mode() & 0o700)).map_err(|error| {
+        let text = format!("other users could read the output file, and its mode cannot be changed ({error}); use a pipe");
+        io::Error::new(error.kind(), text)
+    })
+}
+
+/// Like [`conceal`], for standard output. Call it before a command prints a secret.
+pub(super) fn conceal_output() -> io::Result<()> {
+    conceal(&File::from(io::stdout().as_fd().try_clone_to_owned()?))
 }
 
 /// Like [`save`], but only if `check` accepts the written file. `bytes` are dropped before that.

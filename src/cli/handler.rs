@@ -117,7 +117,7 @@ pub(super) async fn watch_for_effects(node: AnyNode<TokioEnv>) {
     let problem =
         "the service has effects, but its program has no handler; call `Program::effects`";
     tracing::error!("{problem}");
-    node.note_stuck_effect(Some(problem.to_owned()));
+    node.note_stuck_effect(Some((problem.to_owned(), String::new())));
 }
 
 /// Starts a runtime that ends with the process.

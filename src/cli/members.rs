@@ -3,6 +3,7 @@
 use super::recovery::recover::is_confirmed;
 use super::remote::{Endpoints, Positional};
 use super::{Failure, print, status};
+use crate::program_name::PROGRAM;
 use crate::raft::NodeId;
 use crate::remote::Remote;
 
@@ -88,11 +89,19 @@ impl Change {
 
 pub(crate) async fn remove(RemoveArgs { node, change }: RemoveArgs) -> Result<(), Failure> {
     let (remote, asked) = change.node().await?;
+    // The asked node may be the one that leaves. An earlier release has no key, and no such route.
+    let has_key = asked.checks().await.is_ok_and(|it| it.cluster_key);
     let cluster = asked.remove_member(node).await?;
     if change.dry_run {
         return print::result(format_args!("node {node} could be removed"));
     }
     print::result(format_args!("node {node} is removed"))?;
+    if has_key {
+        print::result(format_args!(
+            "Its machine still has the cluster's key, which gives full control. Delete the key there, \
+             or replace it: see `{PROGRAM} key --help`."
+        ))?;
+    }
     status::print(&remote, &cluster).await
 }
 

@@ -29,11 +29,14 @@ mod cert;
 mod command;
 mod common;
 mod config;
+mod enforce;
 mod exit;
 mod files;
+mod founding;
 mod handler;
 mod health;
 mod help;
+mod key;
 #[cfg(feature = "cli")]
 mod kraft;
 mod limits;

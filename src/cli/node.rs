@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::exit::{Reported, exit_code};
 use super::signals::{asked_to_stop, end_of_stdin};
-use super::{Failure, Service, owner};
+use super::{Failure, Service, founding, owner};
 use crate::config::{ConfigError, LogFormat, NodeFlags, Setting};
 use crate::env::{Env, TokioEnv};
 use crate::node::{Node, NodeOptions, REQUEST_DEADLINE, RunError};
@@ -23,15 +23,18 @@ const READINESS_PAUSE: Duration = Duration::from_millis(100);
 /// Run one node of a cluster.
 ///
 /// Nodes that all have the same -e list found one cluster. Otherwise, a node with an empty data
-/// directory joins the cluster of the members in -e, or creates a cluster of one node without -e. A
-/// node whose directory belongs to a cluster returns to this cluster.
+/// directory joins the cluster of the members in -e. A node whose directory belongs to a cluster
+/// returns to this cluster.
+///
+/// Without -e, an empty node creates a cluster of one node. Beyond loopback, it also creates the
+/// cluster's key, which the other nodes need. If it has security options, it needs `yakt init` first.
 ///
 /// Each flag is also a variable, such as YAKT_NODE_TLS_CERT, and a key in the file of --config. Flags
 /// override variables, and variables override the file. `yakt config` prints the result.
 ///
 /// SIGTERM, SIGINT (Ctrl-C) and SIGHUP stop the node cleanly. It finishes the requests in progress,
 /// and a leader hands over its leadership. The exit code is 0 after a clean stop, 2 after wrong
-/// flags, 3 after removal from the cluster, 4 if the directory lacks data that the cluster relies
+/// or insecure flags, 3 after removal from the cluster, 4 if the directory lacks data that the cluster relies
 /// on, 5 if this program cannot read the data or replays it to other results, and 1 after any other
 /// failure.
 #[derive(clap::Args)]
@@ -67,6 +70,11 @@ pub(super) trait Extension: Service {
         _: &NodeOptions,
     ) -> Result<Self::Listener, Failure> {
         Ok(Self::Listener::default())
+    }
+
+    /// The address on which it listens.
+    fn bound(_: &Self::Listener) -> Option<&str> {
+        None
     }
 
     /// The number of its connections, which the limit on file descriptors may lower.
@@ -137,7 +145,12 @@ async fn serve<S: Extension>(
     additions: Vec<Addition<S::Machine>>,
 ) -> Result<(), Failure> {
     let (stop_with_stdin, quota) = (args.stop_with_stdin, args.flags.quota());
-    let Settings { mut options, http, mut further } = Settings::<S>::of(args)?;
+    let mut settings = Settings::<S>::of(args)?;
+    if founding::makes_key(&settings).await? {
+        founding::with_new_key::<S>(settings.options).await?;
+        settings = Settings::of(args)?;
+    }
+    let Settings { mut options, http, mut further } = settings;
     if let Some(fault) = Transport::of_client(&TokioEnv, options.tls.clone()).fault() {
         return Err(ConfigError::Usage(format!("TLS cannot be used: {fault}")).into());
     }

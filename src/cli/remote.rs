@@ -34,6 +34,17 @@ pub(super) struct Flags {
         help_heading = "Connection"
     )]
     addr: Vec<Url>,
+    /// The cluster's key, with which to sign in as an admin [env: `YAKT_CLUSTER_KEY`]
+    #[arg(
+        id = "remote-cluster-key",
+        long = "cluster-key",
+        value_name = "FILE",
+        global = true,
+        conflicts_with = "remote-tls-ca",
+        help_heading = "Connection"
+    )]
+    cluster_key: Option<PathBuf>,
+
     /// A file with a token [env: `YAKT_TOKEN_FILE`]
     #[arg(
         id = "remote-token-file",
@@ -62,7 +73,7 @@ pub(super) struct Flags {
         help_heading = "Connection"
     )]
     tls_ca: Option<PathBuf>,
-    /// A certificate with which to sign in [env: `YAKT_TLS_CERT`]
+    /// A certificate with which to sign in; it may contain the authorities [env: `YAKT_TLS_CERT`]
     #[arg(
         id = "remote-tls-cert",
         long = "tls-cert",
@@ -100,9 +111,12 @@ impl Positional {
 
 impl Flags {
     pub(super) fn open(&self) -> Result<Endpoints, Failure> {
-        let Self { addr, token_file, token, tls_ca, tls_cert, tls_key } = self.clone();
-        match (Settings { addr, token_file, token, tls_ca, tls_cert, tls_key }).open() {
-            Ok(Opened { addrs, credentials, ca }) => Ok(Endpoints { addrs, credentials, ca }),
+        let Self { addr, cluster_key, token_file, token, tls_ca, tls_cert, tls_key } = self.clone();
+        match (Settings { addr, cluster_key, token_file, token, tls_ca, tls_cert, tls_key }).open()
+        {
+            Ok(Opened { addrs, credentials, ca, key }) => {
+                Ok(Endpoints { addrs, credentials, ca, key })
+            }
             Err(SettingsError::Usage(why)) => Err(ConfigError::Usage(why).into()),
             Err(SettingsError::Unusable(why)) => Err(why.into()),
         }
@@ -116,6 +130,9 @@ pub(super) struct Endpoints {
     pub(super) credentials: Credentials,
     /// The file of authorities, if TLS is used.
     pub(super) ca: Option<PathBuf>,
+    /// The file of the cluster's key, if the command has it.
+    #[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only brokers need it"))]
+    pub(super) key: Option<PathBuf>,
 }
 
 impl Endpoints {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::Subcommand;
 
 use super::common::Args;
+use super::files::conceal_output;
 use super::recovery::date;
 use super::{Failure, print};
 use crate::access::AccessRole;
@@ -33,6 +34,12 @@ pub(crate) enum Command {
         /// The token's name
         name: String,
     },
+    /// Let tokens work again that a restore or a recovery has suspended
+    Resume {
+        /// Their names. Leave out each token that you have revoked since the backup
+        #[arg(value_name = "NAME", required = true)]
+        names: Vec<String>,
+    },
     /// Show the name and the role with which this command signs in
     Whoami,
     /// Print a random secret for --admin-token-file. This needs no cluster
@@ -40,6 +47,9 @@ pub(crate) enum Command {
 }
 
 pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
+    if matches!(command, Command::Random | Command::Create { .. }) && !common.dry_run {
+        conceal_output()?;
+    }
     match command {
         Command::Random => print::result(random_token::<TokioEnv>().expose()),
         Command::Create { name, role, lifetime } => {
@@ -58,6 +68,7 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
                 let state = match token.expires {
                     _ if token.revoked.is_some() => "revoked",
                     Some(end) if u128::from(end.micros()) <= now => "expired",
+                    _ if token.suspended => "suspended",
                     _ => "valid",
                 };
                 let expires = token.expires.map_or_else(|| "never".to_owned(), date);
@@ -74,9 +85,19 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
             let token = common.open().await?.revoke_token(&name).await?;
             common.print_change(&token, format_args!("token {name} is revoked"))
         }
+        Command::Resume { names } => {
+            let client = common.open().await?;
+            for name in names {
+                let token =
+                    client.resume_token(&name).await.map_err(|error| format!("{name}: {error}"))?;
+                common.print_change(&token, format_args!("token {name} works again"))?;
+            }
+            Ok(())
+        }
         Command::Whoami => {
             let caller = common.open().await?.caller().await?;
-            let note = if caller.authenticates { "" } else { "; this node runs without --auth" };
+            let note =
+                if caller.authenticates { "" } else { "; this node does not check its callers" };
             common
                 .print_answer(&caller, format_args!("{}, role {}{note}", caller.name, caller.role))
         }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 /// | 4 | 0.2.0 | |
 /// | 5 | 0.3.0 | versions of the machine, the permanent id, and tokens |
 /// | 6 | 0.5.0 | fingerprints of results, skipped entries, and the callers of commands |
+/// | 7 | 0.6.0 | enforced checks, suspended tokens, and backups that remember their security |
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "http", schema(
@@ -30,13 +31,16 @@ impl Version {
     pub const FIRST: Self = Self::new(super::FORMAT_VERSION, 1);
 
     /// The newest format of this release.
-    pub const FORMAT_NEWEST: u8 = 6;
+    pub const FORMAT_NEWEST: u8 = 7;
 
     /// The first format with fingerprints and skipped entries.
     pub(crate) const FORMAT_GUARDED: u8 = 6;
 
     /// The first format in which a command can name its caller.
     pub(crate) const FORMAT_CALLERS: u8 = 6;
+
+    /// The first format with enforced checks and suspended tokens.
+    pub(crate) const FORMAT_SECURED: u8 = 7;
 
     /// The version with these two numbers.
     pub const fn new(format: u8, machine: u32) -> Self {

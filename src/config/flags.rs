@@ -1,5 +1,6 @@
 //! The options that every node has.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -30,6 +31,12 @@ const LOG_FILTER: &str = "warn,openraft=error,openraft::raft::raft_inner=off,\
 
 /// Shortest admin token. Nothing limits the rate of guesses.
 const TOKEN_CHARS_MIN: usize = 20;
+
+/// The name of the cluster's key in a data directory.
+pub(crate) const KEY_FILE: &str = "cluster.key";
+
+/// Shortest lifetime of a certificate that a node issues. It must outlast a few reads of the key.
+const CERTIFICATE_LIFETIME_MIN: Duration = Duration::from_secs(6);
 
 /// The flags of a node with any machine.
 #[derive(Clone, Debug, clap::Args)]
@@ -63,8 +70,8 @@ pub struct NodeFlags {
     /// 0.0.0.0 or [::]]
     #[arg(long, value_name = "HOST:PORT")]
     http_advertise: Option<Addr>,
-    /// A further host name under which browsers may reach this node, such as that of a proxy; may
-    /// be repeated
+    /// A further host name under which clients reach this node, such as that of a proxy; may be
+    /// repeated
     #[arg(long, value_name = "NAME", value_parser = host_name)]
     http_name: Vec<String>,
     /// The data directory [default: yakt-data/node-ID]
@@ -86,7 +93,22 @@ pub struct NodeFlags {
     /// The form of log lines
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     log_format: LogFormat,
-    /// This node's certificate, as PEM; it turns TLS on for all ports, and is reloaded when it changes
+    /// The cluster's key, which secures all ports; it is reloaded when it changes [default: cluster.key
+    /// in the data directory, if that exists]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["tls_cert", "tls_key", "tls_ca"], help_heading = "Security")]
+    cluster_key: Option<PathBuf>,
+
+    /// The lifetime of the certificates that this node issues to itself from the key [default: 365d]
+    #[arg(long, value_name = "DURATION", value_parser = certificate_lifetime, help_heading = "Security")]
+    cert_lifetime: Option<Duration>,
+
+    /// Start although strangers can use a port beyond loopback, or the directory was secured before
+    #[arg(long, value_name = "BOOL", default_value = "false", num_args = 0..=1, require_equals = true,
+          default_missing_value = "true", action = clap::ArgAction::Set,
+          value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true, help_heading = "Security")]
+    insecure: bool,
+
+    /// This node's certificate as PEM, in place of the cluster's key; it is reloaded when it changes
     #[arg(long, value_name = "FILE", requires = "tls_ca", help_heading = "Security")]
     tls_cert: Option<PathBuf>,
     /// The private key [default: in the file of --tls-cert]
@@ -95,32 +117,25 @@ pub struct NodeFlags {
     /// The authorities that sign the certificates of nodes and clients
     #[arg(long, value_name = "FILE", requires = "tls_cert", help_heading = "Security")]
     tls_ca: Option<PathBuf>,
-    /// Lists of revoked certificates
-    #[arg(long, value_name = "FILE", requires = "tls_cert", help_heading = "Security")]
+    /// Lists of revoked certificates [default: crl.pem beside the key or the authorities, if that exists]
+    #[arg(long, value_name = "FILE", help_heading = "Security")]
     tls_crl: Option<PathBuf>,
-    /// The use of TLS; a running cluster passes through all three modes
-    #[arg(
-        long,
-        value_name = "MODE",
-        default_value = "require",
-        requires = "tls_cert",
-        help_heading = "Security"
-    )]
-    tls_mode: TlsMode,
+
+    /// The use of TLS; a running cluster passes through all three modes [default: require]
+    #[arg(long, value_name = "MODE", help_heading = "Security")]
+    tls_mode: Option<TlsMode>,
+
     /// The use of TLS on the HTTP port [default: --tls-mode]
-    #[arg(
-        long,
-        value_name = "MODE",
-        requires = "tls_cert",
-        hide_possible_values = true,
-        help_heading = "Security"
-    )]
+    #[arg(long, value_name = "MODE", hide_possible_values = true, help_heading = "Security")]
     http_tls_mode: Option<TlsMode>,
-    /// Serve only HTTP clients with a token or a certificate
-    #[arg(long, value_name = "BOOL", default_value = "false", num_args = 0..=1, require_equals = true,
+
+    /// Serve only HTTP clients with a token or a certificate [default: true with the cluster's key, and
+    /// in a cluster that was founded with TLS]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_missing_value = "true", action = clap::ArgAction::Set,
           value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true, help_heading = "Security")]
-    auth: bool,
+    auth: Option<bool>,
+
     /// A file with a token that this node accepts as that of an admin
     #[arg(long, value_name = "FILE", help_heading = "Security")]
     admin_token_file: Option<PathBuf>,
@@ -132,6 +147,11 @@ fn heartbeat_interval(text: &str) -> Result<Duration, String> {
     let known = interval.ok().filter(|interval| range.contains(interval));
     let (least, most) = (range.start().as_millis(), range.end().as_millis());
     known.ok_or_else(|| format!("expected a number of milliseconds, {least} to {most}"))
+}
+
+fn certificate_lifetime(text: &str) -> Result<Duration, String> {
+    let lifetime = Some(parse_duration(text)?).filter(|it| *it >= CERTIFICATE_LIFETIME_MIN);
+    lifetime.ok_or_else(|| format!("expected at least {CERTIFICATE_LIFETIME_MIN:?}"))
 }
 
 /// The token or the password in the file at `path`: its only line, without the end of that line.
@@ -228,16 +248,54 @@ impl NodeFlags {
         options.raft = RaftOptions::DEFAULT.with_heartbeat_interval(self.heartbeat_interval);
         options.connections.http = self.http_connections;
         options.quota = self.quota.unwrap_or(options.quota);
-        options.tls = self.tls_ca.clone().map(|ca| {
-            let identity = self.tls_cert.iter().chain(&self.tls_key).cloned().collect();
-            let mut tls = TlsOptions::from_files(ca, identity, self.tls_crl.clone());
-            (tls.mode, tls.http_mode) = (self.tls_mode, self.http_tls_mode);
-            tls
-        });
-        options.authenticates = self.auth;
-        options.admin_token =
-            self.admin_token_file.as_deref().map(|it| self.admin_token(it)).transpose()?;
+        options.tls = self.tls(&options.data)?;
+        (options.authenticates, options.declines_auth) =
+            (self.auth == Some(true), self.auth == Some(false));
+        options.insecure = self.insecure;
+        let may_authenticate = self.auth.unwrap_or(options.tls.is_some());
+        options.admin_token = (self.admin_token_file.as_deref())
+            .map(|it| admin_token(it, may_authenticate))
+            .transpose()?;
         Ok((options, listen.to_string()))
+    }
+
+    /// The file of the cluster's key, for a node with the directory `data`.
+    pub(crate) fn key_file(&self, data: &Path) -> Option<PathBuf> {
+        // A key that cannot be examined must stop the node, and not leave it open.
+        let is_there = |path: &PathBuf| {
+            !matches!(path.symlink_metadata(),
+            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory))
+        };
+        let own = || Some(data.join(KEY_FILE)).filter(|it| self.tls_cert.is_none() && is_there(it));
+        self.cluster_key.clone().or_else(own)
+    }
+
+    fn tls(&self, data: &Path) -> Result<Option<TlsOptions>, ConfigError> {
+        let needless = |flag, needed| {
+            Err(ConfigError::Usage(format!("{flag} has no effect without {needed}")))
+        };
+        let mut tls = match (self.key_file(data), &self.tls_ca, self.cert_lifetime) {
+            (Some(key), _, None) => TlsOptions::from_key_files(key, self.tls_crl.clone()),
+            (Some(key), _, Some(lifetime)) => TlsOptions::from_key_files(key, self.tls_crl.clone())
+                .with_certificate_lifetime(lifetime),
+            (None, _, Some(_)) => return needless("--cert-lifetime", "--cluster-key"),
+            (None, Some(ca), None) => {
+                let identity = self.tls_cert.iter().chain(&self.tls_key).cloned().collect();
+                TlsOptions::from_files(ca.clone(), identity, self.tls_crl.clone())
+            }
+            (None, None, None) => {
+                let flags = [
+                    self.tls_crl.as_ref().map(|_| "--tls-crl"),
+                    self.tls_mode.map(|_| "--tls-mode"),
+                    self.http_tls_mode.map(|_| "--http-tls-mode"),
+                ];
+                let given = flags.into_iter().flatten().next();
+                return given
+                    .map_or(Ok(None), |flag| needless(flag, "--cluster-key or --tls-cert"));
+            }
+        };
+        (tls.mode, tls.http_mode) = (self.tls_mode.unwrap_or_default(), self.http_tls_mode);
+        Ok(Some(tls))
     }
 
     /// The address on which the node at `addr` listens for HTTP, and the one that it advertises.
@@ -253,24 +311,24 @@ impl NodeFlags {
         };
         Ok((listen, self.http_advertise.clone().unwrap_or(derived)))
     }
+}
 
-    fn admin_token(&self, path: &Path) -> Result<Secret, ConfigError> {
-        if !self.auth {
-            return Err(ConfigError::Usage(
-                "--admin-token-file has no effect without --auth".into(),
-            ));
-        }
-        let token = read_secret(path).map_err(|error| ConfigError::Usage(error.to_string()))?;
-        let token = token.expose().trim().to_owned();
-        if token.len() < TOKEN_CHARS_MIN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(ConfigError::Usage(format!(
-                "{}: a token needs at least {TOKEN_CHARS_MIN} ASCII characters without spaces; \
-                 `{PROGRAM} tokens random` prints one",
-                path.display()
-            )));
-        }
-        Ok(Secret::new(token))
+fn admin_token(path: &Path, may_authenticate: bool) -> Result<Secret, ConfigError> {
+    if !may_authenticate {
+        return Err(ConfigError::Usage(
+            "--admin-token-file has no effect without --cluster-key or --auth".into(),
+        ));
     }
+    let token = read_secret(path).map_err(|error| ConfigError::Usage(error.to_string()))?;
+    let token = token.expose().trim().to_owned();
+    if token.len() < TOKEN_CHARS_MIN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(ConfigError::Usage(format!(
+            "{}: a token needs at least {TOKEN_CHARS_MIN} ASCII characters without spaces; \
+                 `{PROGRAM} tokens random` prints one",
+            path.display()
+        )));
+    }
+    Ok(Secret::new(token))
 }
 
 #[cfg(test)]

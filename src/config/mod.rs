@@ -41,7 +41,7 @@ mod units;
 pub use self::addr::Addr;
 pub(crate) use self::addr::{Bind, host_name};
 pub use self::flags::NodeFlags;
-pub(crate) use self::flags::read_secret;
+pub(crate) use self::flags::{KEY_FILE, read_secret};
 pub use self::layers::{Layered, Layers, Setting, Source};
 pub use self::log::{Log, LogFormat};
 pub(crate) use self::units::{parse_duration, parse_size};

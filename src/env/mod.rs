@@ -226,6 +226,16 @@ pub trait Env: Clone + Debug + Send + Sync + 'static {
         let _ = dir;
         None
     }
+
+    /// Whether only this machine reaches `addr`, a `HOST:PORT`. Other addresses need security. No
+    /// name server is asked, so the only such name is `localhost`.
+    #[doc(hidden)]
+    fn is_loopback(&self, addr: &str) -> bool {
+        match addr.parse::<std::net::SocketAddr>() {
+            Ok(addr) => addr.ip().to_canonical().is_loopback(),
+            Err(_) => addr.split(':').next().is_some_and(|it| it.eq_ignore_ascii_case("localhost")),
+        }
+    }
 }
 
 /// Runs blocking work of one kind. If the environment has threads, the work has its own thread.

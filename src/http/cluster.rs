@@ -17,7 +17,9 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use utoipa::{OpenApi, ToSchema};
 
+use super::access::Principal;
 use super::body::{parse_and_warn, read_json};
+use super::checks;
 use super::cluster_watch;
 use super::code::Code;
 use super::description::{BODY, refusals};
@@ -37,7 +39,8 @@ use crate::node::{ClusterStatus, Download, Node, SeenElection};
 #[derive(OpenApi)]
 #[openapi(
     paths(status, cluster_watch::watch, remove, promote, transfer, snapshot, upgrade, skip, backup, healthy, ready,
-        elections, tokens::caller, tokens::list, tokens::add, tokens::revoke),
+        elections, tokens::caller, tokens::list, tokens::add, tokens::revoke, tokens::resume,
+        checks::show, checks::enforce),
     components(schemas(Problem)),
     tags(
         (name = "node", description = "The asked node and its cluster."),
@@ -86,6 +89,8 @@ pub(super) fn cluster_routes<E: Env, M: Machine>() -> Vec<(&'static str, MethodR
         ("/cluster/caller", get(tokens::caller::<E, M>)),
         ("/cluster/tokens", get(tokens::list::<E, M>).post(tokens::add::<E, M>)),
         ("/cluster/tokens/{name}", delete(tokens::revoke::<E, M>)),
+        ("/cluster/tokens/{name}/resume", post(tokens::resume::<E, M>)),
+        ("/cluster/checks", get(checks::show::<E, M>).post(checks::enforce::<E, M>)),
         ("/healthz", get(healthy)),
         ("/readyz", get(ready::<E, M>)),
     ]
@@ -113,8 +118,9 @@ pub(super) fn cluster_routes<E: Env, M: Machine>() -> Vec<(&'static str, MethodR
 )]
 async fn status<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
+    caller: Principal,
 ) -> (Instance, Json<ClusterStatus>) {
-    (instance(&node), Json(node.with_problems(node.status())))
+    (instance(&node), Json(node.with_problems(node.status(), caller.is_admin())))
 }
 
 /// List the last elections that this node has seen

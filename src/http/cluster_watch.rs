@@ -10,6 +10,7 @@ use axum::extract::State;
 use axum::response::IntoResponse;
 use futures_util::StreamExt;
 
+use super::access::Principal;
 use super::code::Code;
 use super::description::refusals;
 use super::instance::instance;
@@ -42,8 +43,12 @@ refusals! {
         AnyPath,
     )
 )]
-pub(super) async fn watch<E: Env, M: Machine>(State(node): State<Node<E, M>>) -> impl IntoResponse {
-    let events = node.status_updates().map(|status| Ok::<_, Infallible>(event(&status)));
+pub(super) async fn watch<E: Env, M: Machine>(
+    State(node): State<Node<E, M>>,
+    caller: Principal,
+) -> impl IntoResponse {
+    let events =
+        node.status_updates(caller.is_admin()).map(|status| Ok::<_, Infallible>(event(&status)));
     (instance(&node), super::events::stream(Body::from_stream(events)))
 }
 

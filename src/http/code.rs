@@ -106,6 +106,8 @@ codes! {
     IDEMPOTENCY_KEY_REUSED = "idempotency_key_reused", CONFLICT;
     /// A token has that name already, or the cluster has 1000 tokens.
     TOKEN_CONFLICT = "token_conflict", CONFLICT;
+    /// The checks cannot be enforced yet; the detail has the reason. Nothing was changed.
+    NOT_SECURED = "not_secured", CONFLICT;
     /// The node is the last voter of its cluster.
     LAST_VOTER = "last_voter", CONFLICT;
     /// The node does not vote yet.

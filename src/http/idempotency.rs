@@ -4,8 +4,14 @@
 //! Pass the key to [`Node::propose`]. A key is bound to the request's path and JSON body, but not
 //! to its method or query. A request that reuses a key with another path or body gets 409. An
 //! illegal or repeated header gets 400.
+//!
+//! The key also carries the header `yakt-retry-age`. With it, the node refuses a retry whose first
+//! attempt it may have forgotten.
+
+use std::time::Duration;
 
 use axum::extract::{FromRequest, FromRequestParts, Request};
+use axum::http::HeaderValue;
 use axum::http::request::Parts;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -22,6 +28,9 @@ use crate::node::Node;
 use crate::quote::quoted;
 
 pub(crate) const IDEMPOTENCY_KEY: &str = "idempotency-key";
+
+/// In a retry: the seconds since the first attempt that may have had an effect.
+pub(crate) const RETRY_AGE: &str = "yakt-retry-age";
 
 /// A request whose body is a JSON object, and its idempotency key. The router's state must be the
 /// node.
@@ -91,13 +100,12 @@ pub struct Key(pub Option<IdempotencyKey>);
 impl Key {
     /// See [`Keyed::per_caller`].
     #[must_use]
-    #[expect(clippy::missing_panics_doc, reason = "a hash is a legal key")]
     pub fn per_caller(self, caller: &Principal) -> Self {
         Self(self.0.map(|key| {
             // A caller must not be able to reach another's key: the hash is cryptographic, and no
             // header can contain the first character.
             let hash = Sha256::digest(format!("{}\n{}", caller.name(), key.key()));
-            IdempotencyKey::new(format!("§{hash:x}"), key.fingerprint()).expect("a legal key")
+            key.renamed(format!("§{hash:x}"))
         }))
     }
 }
@@ -130,5 +138,15 @@ pub(crate) fn key_of(head: &Parts, body: &Value) -> Result<Option<IdempotencyKey
     let text = key.to_str().map_err(|_| refused())?;
     // serde_json sorts the keys of objects, so equal bodies have equal texts.
     let fingerprint = xxh3_64(format!("{path}\n{body}").as_bytes());
-    IdempotencyKey::new(text, fingerprint).map(Some).map_err(|_| refused())
+    let mut key = IdempotencyKey::new(text, fingerprint).map_err(|_| refused())?;
+    key.retry_age = number(head, RETRY_AGE)?.map(|seconds| Duration::from_secs(seconds.into()));
+    Ok(Some(key))
+}
+
+/// The value of the header `name`.
+pub(crate) fn number(head: &Parts, name: &str) -> Result<Option<u32>, Problem> {
+    let wrong =
+        || Problem::new(Code::MALFORMED_HEAD, format!("{name}: expected a number, such as 2"));
+    let read = |value: &HeaderValue| value.to_str().ok()?.parse().ok();
+    head.headers.get(name).map(|value| read(value).ok_or_else(wrong)).transpose()
 }

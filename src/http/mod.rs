@@ -59,6 +59,7 @@ use crate::node;
 pub mod access;
 mod bad_head;
 pub(crate) mod body;
+mod checks;
 mod cluster;
 mod cluster_watch;
 mod code;
@@ -96,6 +97,8 @@ pub(crate) use fallback::{with_fallbacks, with_method_fallback};
 use only::only;
 pub(crate) use prefix::Prefixes;
 
+#[cfg(feature = "app")]
+pub(crate) use checks::CheckStatus;
 pub(crate) use cluster::cluster_description;
 use cluster::cluster_routes;
 pub use code::Code;
@@ -146,7 +149,8 @@ pub(crate) fn cluster_routes_of<E: Env, M: Machine>(
 /// - With authentication, a caller needs the route's [role](access).
 /// - A request without a legal `Host` gets 400 `invalid_host`.
 /// - A browser's request gets 403 `unknown_host`, unless its `Host` is an IP address, `localhost`,
-///   a member's host, or one of [`NodeOptions::http_names`](node::NodeOptions::http_names).
+///   a member's host, or one of [`NodeOptions::http_names`](node::NodeOptions::http_names). An open
+///   node on loopback treats every client so.
 /// - A change from a web page of another `Origin` gets 403 `cross_origin`. Pages of the cluster's
 ///   other members may read the answers to GET requests.
 ///

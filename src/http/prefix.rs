@@ -46,6 +46,8 @@ pub(crate) struct Prefixes {
     /// The router's routes, each of which only returns its own pattern. It runs no handler and no
     /// middleware of the program.
     patterns: Router,
+    /// Whether the library's routes are also there without a prefix.
+    has_root: bool,
     /// The length of the prefix of each route that was asked for.
     lengths: Mutex<BTreeMap<String, usize>>,
 }
@@ -58,7 +60,14 @@ impl Prefixes {
             std::future::ready(Ok::<_, Infallible>(answer))
         });
         let patterns = router.clone().layer(tower::layer::layer_fn(move |_: Route| echo));
-        Self { patterns: patterns.with_state(()), lengths: Mutex::default() }
+        let this =
+            Self { patterns: patterns.with_state(()), has_root: false, lengths: Mutex::default() };
+        Self { has_root: this.contains(""), ..this }
+    }
+
+    /// Whether the route with `pattern` is beside the library's routes.
+    pub(super) fn covers(&self, pattern: &MatchedPath) -> bool {
+        self.has_root || self.strip_pattern(pattern) != pattern.as_str()
     }
 
     /// `path` without its prefix, if it has one.

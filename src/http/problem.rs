@@ -86,7 +86,7 @@ impl Problem {
         [head.into_bytes(), body].concat()
     }
 
-    fn starting() -> Self {
+    pub(super) fn starting() -> Self {
         Self::new(Code::STARTING, "this node has not joined its cluster yet; try again later")
     }
 
@@ -151,6 +151,7 @@ impl From<ProposeError> for Problem {
                      every node with a larger --quota"
                 ),
             ),
+            ProposeError::KeyForgotten => Self::new(Code::OUTCOME_UNKNOWN, error.to_string()),
             ProposeError::Unknown => Self::new(
                 Code::OUTCOME_UNKNOWN,
                 "the change may have been made, or may still be made; if the request had an \

@@ -10,9 +10,9 @@
 //! - the hosts in the addresses of the cluster's members;
 //! - [`NodeOptions::http_names`](crate::node::NodeOptions::http_names).
 //!
-//! Other clients may use any name. Limitation: over plain HTTP, only `User-Agent` marks a page's
-//! reads of its own origin, and some browsers let a page replace that header. Changes always carry
-//! `Origin`.
+//! Over plain HTTP, only `User-Agent` marks a page's reads of its own origin, and some browsers let a
+//! page replace that header. So an open node on loopback treats every client as a browser. Elsewhere,
+//! other clients may use any name: they must sign in, or strangers reach the port anyway.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -25,28 +25,32 @@ use super::code::Code;
 use super::problem::Problem;
 use crate::env::Env;
 use crate::node::AnyNode;
+use crate::node::protection::SignIn;
 use crate::quote::quoted;
 
 /// Headers that only browsers send. `Sec-Fetch-Mode` is none of them, because Node.js sends it too.
 const BROWSER_HEADERS: [&str; 4] = ["origin", "sec-fetch-site", "sec-fetch-dest", "sec-fetch-user"];
 
-/// Whether `request` comes from a browser, and its host is a name that must be known. [`check`]
-/// passes all other requests on unchanged.
+/// Whether the host of `request` is a name. [`check`] passes all other requests on unchanged.
 pub(super) fn needs_check(request: &Request) -> bool {
     name_to_check(request.headers()).is_some()
 }
 
-/// Answers 403 to a browser's request under an unknown name.
+/// Answers 403 to a request under an unknown name that may come from a browser.
 pub(super) async fn check<E: Env>(
     State(node): State<AnyNode<E>>,
     request: Request,
     next: Next,
 ) -> Response {
-    let Some(name) = name_to_check(request.headers()).filter(|name| !is_known(&node, name)) else {
+    let is_open =
+        || node.posture().exposes_http == Some(false) && node.sign_in() != SignIn::Required;
+    let name =
+        name_to_check(request.headers()).filter(|_| is_browser(request.headers()) || is_open());
+    let Some(name) = name.filter(|name| !is_known(&node, name)) else {
         return next.run(request).await;
     };
     let detail = format!(
-        "this node does not serve browsers under the name {}; nothing was changed; open it by its \
+        "this node does not serve under the name {}; nothing was changed; ask it by its \
          IP address, or start it with --http-name and this name",
         quoted(name)
     );
@@ -62,7 +66,7 @@ fn is_known<E: Env>(node: &AnyNode<E>, name: &str) -> bool {
 
 fn name_to_check(headers: &HeaderMap) -> Option<&str> {
     let host = host_of(headers.get(header::HOST)?.to_str().ok()?);
-    (!is_fixed(host) && is_browser(headers)).then_some(host)
+    (!host.is_empty() && !is_fixed(host)).then_some(host)
 }
 
 /// The host of `HOST` or `HOST:PORT`, without the dot that may end a name.
@@ -91,16 +95,13 @@ fn is_browser(headers: &HeaderMap) -> bool {
 mod tests {
     use super::*;
 
-    fn checked(host: &str, (name, value): (&'static str, &str)) -> Option<String> {
-        let mut headers = HeaderMap::new();
-        headers.insert(header::HOST, host.parse().unwrap());
-        headers.insert(name, value.parse().unwrap());
-        name_to_check(&headers).map(str::to_owned)
+    fn headers(name: &'static str, value: &str) -> HeaderMap {
+        HeaderMap::from_iter([(header::HeaderName::from_static(name), value.parse().unwrap())])
     }
 
     #[test]
     fn only_addresses_and_localhost_need_no_check() {
-        let checked = |host| checked(host, ("origin", "null"));
+        let checked = |host| name_to_check(&headers("host", host)).map(str::to_owned);
         for host in ["10.0.0.1", "10.0.0.1:80", "[::1]", "[::1]:80", "LocalHost:1", "a.localhost."]
         {
             assert_eq!(checked(host), None, "{host}");
@@ -112,8 +113,8 @@ mod tests {
     }
 
     #[test]
-    fn only_browsers_are_checked() {
-        for (header, is_browser) in [
+    fn a_browser_is_known_by_its_headers() {
+        for ((name, value), expected) in [
             (("origin", "http://a.example"), true),
             (("sec-fetch-site", "same-origin"), true),
             (("user-agent", "Mozilla/5.0 (X11; Linux x86_64; rv:128.0) Firefox/128.0"), true),
@@ -121,7 +122,7 @@ mod tests {
             (("user-agent", "curl/8.5.0"), false),
             (("sec-fetch-mode", "cors"), false),
         ] {
-            assert_eq!(checked("a.example", header).is_some(), is_browser, "{header:?}");
+            assert_eq!(is_browser(&headers(name, value)), expected, "{name}: {value}");
         }
     }
 }

@@ -20,6 +20,7 @@ use super::validation::{self, Validation, WITHOUT_BODY};
 use crate::access::{AccessRole, Secret};
 use crate::env::Env;
 use crate::machine::{Machine, Token};
+use crate::node::protection::SignIn;
 use crate::node::{Node, TokenError, warrant};
 
 refusals! {
@@ -28,6 +29,8 @@ refusals! {
     AddRefusals: BODY, READ,
         [Code::INVALID_QUERY, Code::TOKEN_CONFLICT, Code::UPGRADE_NEEDED, Code::OUTCOME_UNKNOWN];
     RevokeRefusals: WITHOUT_BODY, READ, [Code::INVALID_PATH, Code::UNKNOWN_TOKEN, Code::OUTCOME_UNKNOWN];
+    ResumeRefusals: WITHOUT_BODY, READ,
+        [Code::INVALID_PATH, Code::INVALID_FIELD, Code::UNKNOWN_TOKEN, Code::UPGRADE_NEEDED, Code::OUTCOME_UNKNOWN];
 }
 
 const READ: [Code; 2] = [Code::NO_LEADER, Code::STARTING];
@@ -97,7 +100,7 @@ pub(super) async fn caller<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
     caller: Principal,
 ) -> Json<CallerStatus> {
-    let authenticates = node.options().authenticates;
+    let authenticates = matches!(node.sign_in(), SignIn::Required | SignIn::Undecided);
     Json(CallerStatus { name: caller.name().to_owned(), role: caller.role(), authenticates })
 }
 
@@ -183,6 +186,34 @@ pub(super) async fn revoke<E: Env, M: Machine>(
     if !validate_only {
         return Ok(Json(node.revoke_token(&name).await?));
     }
+    newest(&node, &name).await
+}
+
+/// Resume a token
+///
+/// A restore and a recovery suspend all tokens, because their data may lack a revocation. The request
+/// may be repeated.
+#[utoipa::path(
+    post,
+    path = "/cluster/tokens/{name}/resume",
+    operation_id = "resumeToken",
+    tag = "access",
+    params(("name" = String, Path, description = "The token's name."), Validation),
+    responses((status = 200, description = "The token.", body = Token), ResumeRefusals)
+)]
+pub(super) async fn resume<E: Env, M: Machine>(
+    State(node): State<Node<E, M>>,
+    request: Request,
+) -> Result<Json<Token>, Problem> {
+    let (mut head, validate_only) = validation::without_body::<E>(request).await?;
+    let name = path_text(&mut head, &()).await?;
+    if !validate_only {
+        return Ok(Json(node.resume_token(&name).await?));
+    }
+    newest(&node, &name).await
+}
+
+async fn newest<E: Env, M: Machine>(node: &Node<E, M>, name: &str) -> Result<Json<Token>, Problem> {
     let newest = node.tokens().await?.into_iter().rfind(|token| token.name == name);
     Ok(Json(newest.ok_or(TokenError::Unknown)?))
 }
@@ -195,7 +226,7 @@ impl From<TokenError> for Problem {
             TokenError::Invalid(_) => Code::INVALID_FIELD,
             TokenError::Taken(_) | TokenError::Full => Code::TOKEN_CONFLICT,
             TokenError::Unknown => Code::UNKNOWN_TOKEN,
-            TokenError::UpgradeNeeded => Code::UPGRADE_NEEDED,
+            TokenError::UpgradeNeeded(_) => Code::UPGRADE_NEEDED,
         };
         Self::new(code, error.to_string())
     }

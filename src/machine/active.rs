@@ -9,7 +9,7 @@
 //! | first byte | then |
 //! |---|---|
 //! | 4 | the state, at [`Version::FIRST`] |
-//! | 5, 6 | the version of the machine, the permanent id, the index of the last upgrade or skip, the state |
+//! | 5 to 7 | the version of the machine, the permanent id, the index of the last upgrade or skip, the state |
 //!
 //! Later formats also continue with the version of the machine, so that a refusal can name it.
 

@@ -9,6 +9,7 @@
 //! version 2 already. Such a command is not applied, because its caller is unknown.
 
 use super::caller::Source;
+use super::command::Instruction;
 use super::idempotency::Recall;
 use super::{IdempotencyKey, Machine, Replicated, Timestamp, Version};
 
@@ -30,6 +31,32 @@ impl<M> Replicated<M> {
 }
 
 impl<M: Machine> Replicated<M> {
+    /// Looks up the `key` of `instruction`.
+    pub(super) fn recall_of(
+        &self,
+        now: Timestamp,
+        instruction: &Instruction<M>,
+        key: &IdempotencyKey,
+    ) -> Recall {
+        match instruction.applicant(&self.machine) {
+            Some(applicant) => self.answered.recall_for(now, applicant, key),
+            None => self.recall_from(now, instruction.source(), key),
+        }
+    }
+
+    /// The `key` of `instruction` as the table stores it after a refusal, and after a success.
+    pub(super) fn stored_keys(
+        &self,
+        instruction: &Instruction<M>,
+        key: &IdempotencyKey,
+    ) -> [IdempotencyKey; 2] {
+        if let Some(applicant) = instruction.applicant(&self.machine) {
+            return applicant.own(key);
+        }
+        let key = instruction.source().map_or_else(|| key.clone(), |source| source.own(key));
+        [key.clone(), key]
+    }
+
     /// Whether a command without a source was overtaken by the upgrade that activated callers.
     ///
     /// No version precedes version 1. There, nodes refuse clients until the format has callers.

@@ -70,6 +70,14 @@ impl<M: Machine> CallerId<M> {
     }
 }
 
+impl<M> CallerId<M> {
+    /// Unlike [`role`](Self::role), this builds for every machine.
+    #[cfg(feature = "http")]
+    pub(crate) fn is_admin(&self) -> bool {
+        self.0.role == AccessRole::Admin
+    }
+}
+
 impl<M> From<StoredCaller> for CallerId<M> {
     fn from(stored: StoredCaller) -> Self {
         Self(stored, PhantomData)

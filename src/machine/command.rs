@@ -17,7 +17,7 @@ use uuid::Uuid;
 use super::caller::Source;
 use super::since::in_form;
 use super::tokens::TokenChange;
-use super::{Extension, Machine, Proposal, Version, Versions, predecessor};
+use super::{Applicant, Extension, Machine, Proposal, Version, Versions, predecessor};
 use crate::codec::described::{Described, Describing};
 use crate::codec::round_trip::{self, Verified, name_of};
 use crate::codec::{self, DecodeError, Parts};
@@ -162,6 +162,11 @@ impl<M: Machine> Instruction<M> {
     /// The source of the command, if its entry names one.
     pub(super) const fn source(&self) -> Option<&Source> {
         if let Self::Attributed(source, _) = self { Some(source) } else { None }
+    }
+
+    /// See [`Extension::applicant`].
+    pub(super) fn applicant(&self, machine: &M) -> Option<Applicant<'_>> {
+        if let Self::Extension(extension) = self { extension.applicant(machine) } else { None }
     }
 
     /// See [`Machine::growth_bytes`].

@@ -1,6 +1,6 @@
 //! Commands that the type of a machine's commands cannot hold.
 
-use super::{Machine, Progress, Timestamp};
+use super::{Applicant, Machine, Progress, Timestamp};
 
 /// A command beside [`Machine::Command`], with a label of its own in the log.
 ///
@@ -19,6 +19,12 @@ pub trait Extension<M: Machine>: Send + Sync {
     fn is_brief(&self, machine: &M) -> bool {
         let _ = machine;
         false
+    }
+
+    /// The owner of its idempotency key, if the rules of `machine` know owners.
+    fn applicant(&self, machine: &M) -> Option<Applicant<'_>> {
+        let _ = machine;
+        None
     }
 
     /// See [`Machine::growth_bytes`].

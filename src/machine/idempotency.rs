@@ -4,6 +4,15 @@
 //! even after a change of leaders. Both limits, [`IDEMPOTENCY_RETENTION`] and
 //! [`IDEMPOTENCY_ENTRIES_MAX`], are enforced using the commands' timestamps, so that every node
 //! forgets the same outputs.
+//!
+//! The stored text of a key also says who owns it. No client can send a line feed.
+//!
+//! | stored text | owner |
+//! |---|---|
+//! | `KEY` | none |
+//! | `NAME\n\nKEY`, `\nKEY` | a caller of a service, or the service itself: see `attribution` |
+//! | `KEY\nof\nOWNER` | an [`Applicant`]; `OWNER` is a hash of its name |
+//! | `KEY\nof\nOWNER deletes` | the same or `anyone`, for a deletion |
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +20,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
+
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::Timestamp;
 use crate::probe::buggify;
@@ -26,6 +37,15 @@ pub const IDEMPOTENCY_RETENTION: Duration = Duration::from_mins(10);
 /// the retention. Otherwise a flood of keys would fill the memory of every node.
 pub const IDEMPOTENCY_ENTRIES_MAX: usize = 100_000;
 
+/// Separates a key from the [`Applicant`] that owns it.
+const OF: &str = "\nof\n";
+
+/// The owner of a key that matches every caller.
+const ANYONE: &str = "anyone";
+
+/// Ends the key of a deletion.
+const DELETES: &str = " deletes";
+
 /// The largest number of outdated outputs that one command removes. A command adds at most one
 /// output, so removing 16 shrinks the table. Without a limit, the first command after an hour
 /// without a leader would have to remove all outputs.
@@ -38,6 +58,37 @@ const PRUNE_MAX: usize = 16;
 pub struct IdempotencyKey {
     key: String,
     fingerprint: u64,
+    /// In a retry, the time since the first attempt that may have had an effect. It is not stored.
+    pub(crate) retry_age: Option<Duration>,
+}
+
+/// The sender of an [`Extension`](super::Extension), as far as its key is concerned.
+#[derive(Clone, Copy, Debug)]
+#[doc(hidden)]
+pub struct Applicant<'a> {
+    /// `None` if the node has not checked the caller. All keys then match.
+    pub(crate) name: Option<&'a str>,
+    /// Whether the command deletes an object whose name can be used again. If it succeeds, only
+    /// other deletions can displace its key.
+    pub(crate) deletes: bool,
+}
+
+impl Applicant<'_> {
+    fn owner(self) -> Option<String> {
+        self.name.map(|name| format!("{:032x}", xxh3_128(name.as_bytes())))
+    }
+
+    /// `key` as the table stores it after a refusal, and after a success.
+    pub(super) fn own(self, key: &IdempotencyKey) -> [IdempotencyKey; 2] {
+        let owner = self.owner();
+        [false, self.deletes].map(|is_deletion| match (owner.as_deref(), is_deletion) {
+            (None, false) => key.clone(),
+            (Some(owner), false) => key.renamed(format!("{}{OF}{owner}", key.key)),
+            (owner, true) => {
+                key.renamed(format!("{}{OF}{}{DELETES}", key.key, owner.unwrap_or(ANYONE)))
+            }
+        })
+    }
 }
 
 /// A text that cannot be an [`IdempotencyKey`].
@@ -68,7 +119,7 @@ impl IdempotencyKey {
         if key.chars().any(char::is_control) {
             return Err(InvalidIdempotencyKey::ControlCharacter);
         }
-        Ok(Self { key, fingerprint })
+        Ok(Self { key, fingerprint, retry_age: None })
     }
 
     /// The key.
@@ -84,7 +135,12 @@ impl IdempotencyKey {
     /// This key as the table stores it for one owner. No client can send such a key, because it
     /// contains a line feed.
     pub(super) fn within(&self, owner: &str) -> Self {
-        Self { key: format!("{owner}\n{}", self.key), fingerprint: self.fingerprint }
+        self.renamed(format!("{owner}\n{}", self.key))
+    }
+
+    /// The key of the same request with another text, which the caller has checked.
+    pub(crate) const fn renamed(&self, key: String) -> Self {
+        Self { key, fingerprint: self.fingerprint, retry_age: self.retry_age }
     }
 }
 
@@ -93,7 +149,7 @@ fn stored_key<'de, D: serde::Deserializer<'de>>(from: D) -> Result<IdempotencyKe
     let (key, fingerprint) = <(String, u64)>::deserialize(from)?;
     let own = key.rsplit('\n').next().unwrap_or_default();
     IdempotencyKey::new(own, fingerprint).map_err(serde::de::Error::custom)?;
-    Ok(IdempotencyKey { key, fingerprint })
+    Ok(IdempotencyKey { key, fingerprint, retry_age: None })
 }
 
 impl TryFrom<(String, u64)> for IdempotencyKey {
@@ -129,28 +185,67 @@ pub(super) enum Recall {
     Reused,
 }
 
-/// The remembered outputs, with an index from key to stamp. Outputs are ordered by stamp, so that
-/// the oldest is forgotten first.
+/// Outputs by their stamps, so that the oldest is forgotten first.
+type Queue = OrdMap<Timestamp, Arc<Remembered>>;
+
+/// The remembered outputs, with an index from key to stamp.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct IdempotencyTable {
-    by_stamp: OrdMap<Timestamp, Arc<Remembered>>,
+    /// The outputs of ordinary commands, and those of deletions. Each queue has its own limit.
+    queues: [Queue; 2],
     stamps: OrdMap<String, Timestamp>,
 }
 
+/// The place in [`IdempotencyTable::queues`] of the stored `key`.
+fn queue_of(key: &str) -> usize {
+    usize::from(key.ends_with(DELETES) && key.contains(OF))
+}
+
 impl IdempotencyTable {
+    /// Looks up the stored text `key`.
     pub(super) fn recall(&self, now: Timestamp, key: &IdempotencyKey) -> Recall {
-        let stamp = self.stamps.get(key.key());
-        // A command prunes only a few entries, so an entry in the table may be outdated.
-        match stamp.and_then(|stamp| self.by_stamp.get(stamp)) {
-            Some(entry) if is_outdated(now, entry.stamp) => Recall::Unknown,
-            Some(entry) if entry.key == *key => Recall::Known(entry.output.clone()),
-            Some(_) => Recall::Reused,
-            None => Recall::Unknown,
-        }
+        self.recall_among(now, self.stamps.get_key_value(key.key()).into_iter(), key)
     }
 
-    /// Remembers an output, which replaces an outdated output of the same key. If the table then
-    /// has more than `entries_max` outputs, it forgets the oldest one.
+    /// Looks up `key` among those that `applicant` owns, and those without an owner. An unchecked
+    /// caller may have signed in at another node, so the keys of all owners match it.
+    pub(super) fn recall_for(
+        &self,
+        now: Timestamp,
+        applicant: Applicant<'_>,
+        key: &IdempotencyKey,
+    ) -> Recall {
+        let (start, own) = (format!("{}{OF}", key.key), applicant.owner());
+        let owned = self.stamps.range(start.clone()..).map_while(|(stored, stamp)| {
+            Some((stored.strip_prefix(&start)?.trim_end_matches(DELETES), (stored, stamp)))
+        });
+        let matching = owned
+            .filter(|(owner, _)| *owner == ANYONE || own.as_ref().is_none_or(|own| own == owner));
+        let shared = self.stamps.get_key_value(key.key());
+        self.recall_among(now, matching.map(|(_, entry)| entry).chain(shared), key)
+    }
+
+    fn recall_among<'a>(
+        &self,
+        now: Timestamp,
+        entries: impl Iterator<Item = (&'a String, &'a Timestamp)>,
+        key: &IdempotencyKey,
+    ) -> Recall {
+        let mut found = Recall::Unknown;
+        // A command prunes only a few entries, so an entry in the table may be outdated.
+        for (stored, stamp) in entries.filter(|(_, stamp)| !is_outdated(now, **stamp)) {
+            match self.queues[queue_of(stored)].get(stamp) {
+                Some(entry) if entry.key.fingerprint == key.fingerprint => {
+                    return Recall::Known(entry.output.clone());
+                }
+                _ => found = Recall::Reused,
+            }
+        }
+        found
+    }
+
+    /// Remembers an output, which replaces an outdated output of the same key. If its queue then
+    /// has more than `entries_max` outputs, the table forgets the oldest one.
     pub(super) fn remember(
         &mut self,
         stamp: Timestamp,
@@ -159,44 +254,46 @@ impl IdempotencyTable {
         entries_max: usize,
     ) {
         let remembered = Remembered { stamp, key: key.clone(), output: output.clone() };
+        let queue = queue_of(key.key());
         if let Some(outdated) = self.stamps.insert(key.key().to_owned(), stamp) {
-            self.by_stamp.remove(&outdated);
+            self.queues[queue].remove(&outdated);
         }
-        self.by_stamp.insert(stamp, Arc::new(remembered));
-        if self.by_stamp.len() > entries_max {
-            self.forget_oldest();
+        self.queues[queue].insert(stamp, Arc::new(remembered));
+        if self.queues[queue].len() > entries_max {
+            self.forget_oldest(queue);
         }
     }
 
-    /// Forgets up to [`PRUNE_MAX`] outputs that are older than the retention.
+    /// Forgets up to [`PRUNE_MAX`] outputs of each queue that are older than the retention.
     pub(super) fn prune(&mut self, now: Timestamp) {
         let count = if buggify!("always: a command prunes one output") { 1 } else { PRUNE_MAX };
-        for _ in 0..count {
-            match self.by_stamp.get_min() {
-                Some((stamp, _)) if is_outdated(now, *stamp) => self.forget_oldest(),
-                _ => break,
+        for queue in 0..self.queues.len() {
+            for _ in 0..count {
+                match self.queues[queue].get_min() {
+                    Some((stamp, _)) if is_outdated(now, *stamp) => self.forget_oldest(queue),
+                    _ => break,
+                }
             }
         }
     }
 
     /// The stamp before which a full table may have forgotten outputs early.
-    #[cfg(feature = "http")]
     pub(super) fn horizon(&self) -> Option<Timestamp> {
-        let oldest = self.by_stamp.get_min().map(|(stamp, _)| *stamp);
-        oldest.filter(|_| self.by_stamp.len() >= IDEMPOTENCY_ENTRIES_MAX)
+        let full = self.queues.iter().filter(|queue| queue.len() >= IDEMPOTENCY_ENTRIES_MAX);
+        full.filter_map(|queue| Some(queue.get_min()?.0)).max()
     }
 
-    fn forget_oldest(&mut self) {
-        let (oldest, by_stamp) = self.by_stamp.without_min();
-        self.by_stamp = by_stamp;
+    fn forget_oldest(&mut self, queue: usize) {
+        let (oldest, rest) = self.queues[queue].without_min();
+        self.queues[queue] = rest;
         if let Some(oldest) = oldest {
             self.stamps.remove(oldest.key.key());
         }
     }
 
-    /// The entries, oldest first.
+    /// The entries of each queue, oldest first.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Remembered> {
-        self.by_stamp.values().map(AsRef::as_ref)
+        self.queues.iter().flat_map(Queue::values).map(AsRef::as_ref)
     }
 
     /// A table that contains `entries`.
@@ -204,24 +301,25 @@ impl IdempotencyTable {
         let mut table = Self::default();
         for entry in entries {
             table.stamps.insert(entry.key.key().to_owned(), entry.stamp);
-            table.by_stamp.insert(entry.stamp, Arc::new(entry));
+            table.queues[queue_of(entry.key.key())].insert(entry.stamp, Arc::new(entry));
         }
         table
     }
 
     /// Checks the table of a state whose last stamp is `last`.
     pub(super) fn check(&self, last: Timestamp) -> Result<(), String> {
-        let (stamped, keyed) = (self.by_stamp.len(), self.stamps.len());
+        let lengths = self.queues.iter().map(Queue::len);
+        let (stamped, keyed) = (lengths.clone().sum::<usize>(), self.stamps.len());
         if stamped != keyed {
             return Err(format!("the idempotency table has {stamped} outputs and {keyed} keys"));
         }
-        if stamped > IDEMPOTENCY_ENTRIES_MAX {
+        if let Some(stamped) = lengths.max().filter(|it| *it > IDEMPOTENCY_ENTRIES_MAX) {
             return Err(format!(
                 "the idempotency table has {stamped} outputs, more than {IDEMPOTENCY_ENTRIES_MAX}"
             ));
         }
-        match self.by_stamp.get_max() {
-            Some((stamp, _)) if *stamp > last => Err(format!(
+        match self.queues.iter().filter_map(|queue| Some(queue.get_max()?.0)).max() {
+            Some(stamp) if stamp > last => Err(format!(
                 "the idempotency table has an output of {stamp}, later than the last stamp {last}"
             )),
             _ => Ok(()),
@@ -260,9 +358,9 @@ mod tests {
         assert!(matches!(table.recall(at(600), &key("a")), Recall::Known(_)));
         assert!(matches!(table.recall(at(600).next(), &key("a")), Recall::Unknown));
         table.prune(at(600));
-        assert_eq!(table.by_stamp.len(), 1);
+        assert_eq!(table.queues[0].len(), 1);
         table.prune(at(600).next());
-        assert_eq!(table.by_stamp.len(), 0);
+        assert_eq!(table.queues[0].len(), 0);
     }
 
     #[test]
@@ -271,7 +369,7 @@ mod tests {
         for (second, text) in ["a", "b", "c"].into_iter().enumerate() {
             table.remember(at(second as u64), &key(text), &Bytes::new(), 2);
         }
-        assert_eq!(table.by_stamp.len(), 2);
+        assert_eq!(table.queues[0].len(), 2);
         assert!(matches!(table.recall(at(3), &key("a")), Recall::Unknown));
         assert!(matches!(table.recall(at(3), &key("b")), Recall::Known(_)));
     }
@@ -281,7 +379,19 @@ mod tests {
         let mut table = IdempotencyTable::default();
         table.remember(at(0), &key("a"), &Bytes::new(), 10);
         table.remember(at(700), &key("a"), &Bytes::new(), 10);
-        assert_eq!(table.by_stamp.len(), 1);
+        assert_eq!(table.queues[0].len(), 1);
         assert!(matches!(table.recall(at(1_300), &key("a")), Recall::Known(_)));
+    }
+
+    #[test]
+    fn no_other_key_displaces_that_of_a_deletion() {
+        let mut table = IdempotencyTable::default();
+        let deletion = key(&format!("a{OF}{ANYONE}{DELETES}"));
+        table.remember(at(0), &deletion, &Bytes::new(), 2);
+        for second in 1..9 {
+            table.remember(at(second), &key(&second.to_string()), &Bytes::new(), 2);
+        }
+        let retrier = Applicant { name: Some("alice"), deletes: true };
+        assert!(matches!(table.recall_for(at(9), retrier, &key("a")), Recall::Known(_)));
     }
 }

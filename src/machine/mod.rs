@@ -68,8 +68,7 @@ mod passing;
 pub(crate) mod predecessor;
 mod proposal;
 mod replicated;
-#[cfg(feature = "http")]
-mod retries;
+pub(crate) mod retries;
 mod since;
 mod terms;
 #[cfg(test)]
@@ -103,6 +102,7 @@ pub use tokens::Token;
 pub(crate) mod internal {
     pub use super::extension::Extension;
     pub use super::floor::Floor;
+    pub use super::idempotency::Applicant;
     pub use super::inspect::Inspect;
 }
 

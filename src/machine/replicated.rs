@@ -12,7 +12,7 @@ use super::idempotency::{IdempotencyTable, Recall, Remembered};
 use super::predecessor::{Converted, Predecessor};
 use super::since::in_form;
 use super::terms::Terms;
-use super::tokens::Tokens;
+use super::tokens::{Restrictions, Tokens};
 use super::{
     Active, Applied, CLOCK_MAX_MICROS, IDEMPOTENCY_ENTRIES_MAX, IdempotencyKey, Machine, Outcome,
     Progress, Proposal, STAMP_MAX_MICROS, Timestamp, Version,
@@ -93,9 +93,12 @@ struct ReadHead {
 struct Tail<'a, T: Serialize> {
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "without_tag")]
     terms: Option<T>,
-    /// Only format 5 has tokens.
+    /// From format 5 on.
     #[serde(skip_serializing_if = "Tokens::is_empty")]
     tokens: &'a Tokens,
+    /// From format 7 on.
+    #[serde(skip_serializing_if = "Restrictions::is_empty")]
+    restrictions: &'a Restrictions,
 }
 
 impl<M> Deref for Replicated<M> {
@@ -129,23 +132,6 @@ impl<M> Replicated<M> {
         self.terms.note(term, index);
         self.index = index;
         self.effect = EntryResult::None;
-    }
-
-    /// The remembered outcome that a command with `key` would get at the time `now`.
-    #[cfg(feature = "metadata")]
-    pub(crate) fn recall(&self, now: Timestamp, key: &IdempotencyKey) -> Option<Outcome> {
-        match self.answered.recall(now.max(self.last_stamp), key) {
-            Recall::Known(output) => Some(Outcome::Output(output)),
-            Recall::Reused => Some(Outcome::KeyReused),
-            Recall::Unknown => None,
-        }
-    }
-
-    /// Whether `proposal` would only get a remembered answer.
-    pub(crate) fn is_retry(&self, proposal: &Proposal) -> bool {
-        let (now, source) = (proposal.clock.max(self.last_stamp), proposal.source());
-        let recall = |key| self.recall_from(now, source.as_ref(), key);
-        !matches!(proposal.key.as_ref().map(recall), None | Some(Recall::Unknown))
     }
 
     /// Whether the applied entry at `index` has the term `term`. Also true if this entry is older
@@ -197,10 +183,8 @@ impl<M: Machine> Replicated<M> {
         self.answered.prune(stamp);
         self.machine.note_command_term(self.history.term);
         let done = |outcome| Applying::Done(Applied { stamp, outcome });
-        let (source, key) = (instruction.source(), proposal.key.as_ref());
-        let recalled = key.map(|key| self.recall_from(stamp, source, key));
-        let owned = source.zip(key).map(|(source, key)| source.own(key));
-        let key = owned.as_ref().or(key);
+        let recalled = proposal.key.as_ref().map(|key| self.recall_of(stamp, &instruction, key));
+        let keys = proposal.key.as_ref().map(|key| self.stored_keys(&instruction, key));
         let progress = match (instruction, recalled) {
             (Instruction::Tick, _) => return done(Outcome::Ticked),
             (Instruction::Library(label), _) => {
@@ -225,8 +209,8 @@ impl<M: Machine> Replicated<M> {
             (Instruction::Extension(extension), _) => extension.begin(&mut self.machine, stamp),
         };
         match progress {
-            Progress::Done(output) => Applying::Done(self.answer(stamp, key, &output)),
-            Progress::More(work) => Applying::More(Unfinished { stamp, key: key.cloned(), work }),
+            Progress::Done(output) => Applying::Done(self.answer(stamp, keys, &output)),
+            Progress::More(work) => Applying::More(Unfinished { stamp, keys, work }),
         }
     }
 
@@ -236,8 +220,8 @@ impl<M: Machine> Replicated<M> {
         match (unfinished.work)(&mut self.machine) {
             None => Applying::More(unfinished),
             Some(output) => {
-                let Unfinished { stamp, key, .. } = unfinished;
-                Applying::Done(self.answer(stamp, key.as_ref(), &output))
+                let Unfinished { stamp, keys, .. } = unfinished;
+                Applying::Done(self.answer(stamp, keys, &output))
             }
         }
     }
@@ -246,21 +230,23 @@ impl<M: Machine> Replicated<M> {
     fn answer(
         &mut self,
         stamp: Timestamp,
-        key: Option<&IdempotencyKey>,
+        keys: Option<[IdempotencyKey; 2]>,
         output: &M::Output,
     ) -> Applied {
+        let mut code = None;
         let (effect, output) =
             match command::verify::<M, _>(output, self.active_version().machine, 1).0 {
                 Ok(it) => {
-                    let code = self.machine.hashed_refusal(&it.bytes);
+                    code = self.machine.hashed_refusal(&it.bytes);
                     let hash = code.map_or(it.walk.fingerprint.values, |code| mix(0, code.into()));
                     (EntryResult::Output((hash >> 32) as u32), it.bytes.into())
                 }
                 Err(reason) => (EntryResult::Incomparable, NoOutput::Unreadable(reason).encode()),
             };
         self.effect = effect;
-        if let Some(key) = key {
-            self.answered.remember(stamp, key, &output, IDEMPOTENCY_ENTRIES_MAX);
+        if let Some([of_refusal, of_success]) = keys {
+            let key = if code.is_some() { of_refusal } else { of_success };
+            self.answered.remember(stamp, &key, &output, IDEMPOTENCY_ENTRIES_MAX);
         }
         Applied { stamp, outcome: Outcome::Output(output) }
     }
@@ -321,7 +307,7 @@ impl<M: Machine> Replicated<M> {
             answered: self.answered.iter().collect(),
         };
         let terms = Some(&self.terms).filter(|terms| !terms.is_empty() || !self.tokens.is_empty());
-        (head, Tail { terms, tokens: &self.tokens })
+        (head, Tail { terms, tokens: &self.tokens, restrictions: &self.tokens.restrictions })
     }
 
     /// The whole state as bytes. Equal states have equal bytes on every node.
@@ -367,7 +353,10 @@ impl<M: Machine> Replicated<M> {
         let ReadHead { last_stamp, history, answered } = parts.take()?;
         let machine = in_form(version, || M::read(&mut parts, last_stamp)).0?;
         let terms = if parts.is_empty() { Terms::default() } else { parts.take()? };
-        let tokens = if parts.is_empty() { Tokens::default() } else { parts.take()? };
+        let mut tokens = if parts.is_empty() { Tokens::default() } else { parts.take()? };
+        if !parts.is_empty() && active.version.format >= Version::FORMAT_SECURED {
+            tokens.restrictions = parts.take()?;
+        }
         let has_json = parts.has_json;
         parts.end()?;
         let answered = IdempotencyTable::from_entries(answered);
@@ -481,6 +470,6 @@ pub enum Applying<M: Machine> {
 /// The rest of a command that is applied in parts.
 pub struct Unfinished<M: Machine> {
     stamp: Timestamp,
-    key: Option<IdempotencyKey>,
+    keys: Option<[IdempotencyKey; 2]>,
     work: Box<dyn FnMut(&mut M) -> Option<M::Output> + Send>,
 }

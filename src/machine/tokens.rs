@@ -1,14 +1,14 @@
 //! The tokens of a cluster's HTTP clients. The state has only their SHA-256 digests.
 //!
-//! Both changes may be repeated in any order: a revoked token keeps its entry, so a delayed copy of
-//! its creation cannot bring it back.
+//! Creations and revocations may be repeated in any order: a revoked token keeps its entry, so a
+//! delayed copy of its creation cannot bring it back.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::Timestamp;
+use super::{Timestamp, Version};
 use crate::access::AccessRole;
 
 /// Largest number of tokens that are not revoked. The state also remembers this many revoked ones.
@@ -43,6 +43,44 @@ pub struct Token {
     /// The time of its revocation, if it is revoked.
     #[cfg_attr(feature = "http", schema(required = true, value_type = Option<f64>))]
     pub revoked: Option<Timestamp>,
+    /// Whether a restore or a recovery has suspended it. Absent if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub suspended: bool,
+}
+
+/// The stored part of a [`Token`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename = "Token")]
+struct Entry {
+    name: String,
+    role: AccessRole,
+    created: Timestamp,
+    expires: Option<Timestamp>,
+    revoked: Option<Timestamp>,
+}
+
+/// The checks that every node with TLS makes, whatever its options say. They only ever grow.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Checks {
+    #[default]
+    None,
+    /// HTTP clients must sign in.
+    SignIn,
+    /// Kafka's clients also need ACLs.
+    All,
+}
+
+/// The part of the [`Tokens`] that format 7 has added.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Restrictions {
+    checks: Checks,
+    suspended: Arc<BTreeSet<Digest>>,
+}
+
+impl Restrictions {
+    pub(super) fn is_empty(&self) -> bool {
+        self.checks == Checks::None && self.suspended.is_empty()
+    }
 }
 
 /// A command of the library. Its sender reads the result from the state.
@@ -56,6 +94,11 @@ pub(crate) enum TokenChange {
         lifetime_micros: Option<u64>,
     },
     Revoke(Digest),
+    Enforce(Checks),
+    /// Suspends every token that is not revoked.
+    Suspend,
+    /// Ends the suspension of one token.
+    Resume(Digest),
 }
 
 impl TokenChange {
@@ -71,53 +114,94 @@ impl TokenChange {
                 lifetime_micros: _,
             }
             | Self::Revoke(_) => 5,
+            Self::Enforce(_) | Self::Suspend | Self::Resume(_) => Version::FORMAT_SECURED,
         }
     }
 }
 
 /// All tokens. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Tokens {
+    entries: Entries,
+    /// A snapshot has them as a part of their own.
+    pub(super) restrictions: Restrictions,
+}
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Tokens(Arc<BTreeMap<Digest, Token>>);
+#[serde(rename = "Tokens")]
+struct Entries(Arc<BTreeMap<Digest, Entry>>);
+
+impl Serialize for Tokens {
+    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        self.entries.serialize(to)
+    }
+}
+
+impl<'de> Deserialize<'de> for Tokens {
+    fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        Entries::deserialize(from).map(|entries| Self { entries, ..Self::default() })
+    }
+}
 
 impl Tokens {
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.entries.0.is_empty() && self.restrictions.is_empty()
     }
 
-    pub(crate) fn get(&self, digest: &Digest) -> Option<&Token> {
-        self.0.get(digest)
+    pub(crate) const fn checks(&self) -> Checks {
+        self.restrictions.checks
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Token> {
-        self.0.values()
+    pub(crate) fn get(&self, digest: &Digest) -> Option<Token> {
+        let Entry { name, role, created, expires, revoked } = self.entries.0.get(digest)?.clone();
+        let suspended = self.restrictions.suspended.contains(digest);
+        Some(Token { name, role, created, expires, revoked, suspended })
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = Token> {
+        self.entries.0.keys().filter_map(|digest| self.get(digest))
+    }
+
+    /// The tokens that are not revoked.
+    pub(crate) fn unrevoked(&self) -> impl Iterator<Item = Digest> {
+        self.entries.0.iter().filter(|(_, it)| it.revoked.is_none()).map(|(digest, _)| *digest)
     }
 
     /// The newest token with this name.
-    pub(crate) fn named(&self, name: &str) -> Option<(&Digest, &Token)> {
-        self.0.iter().filter(|(_, it)| it.name == name).max_by_key(|(_, it)| it.created)
+    pub(crate) fn named(&self, name: &str) -> Option<Digest> {
+        let all = self.entries.0.iter().filter(|(_, it)| it.name == name);
+        all.max_by_key(|(_, it)| it.created).map(|(digest, _)| *digest)
     }
 
     pub(crate) fn is_taken(&self, name: &str) -> bool {
-        self.named(name).is_some_and(|(_, token)| token.revoked.is_none())
+        self.named(name).is_some_and(|digest| self.entries.0[&digest].revoked.is_none())
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        self.all().filter(|token| token.revoked.is_none()).count() >= TOKENS_MAX
+        self.unrevoked().count() >= TOKENS_MAX
     }
 
     pub(super) fn apply(&mut self, now: Timestamp, change: TokenChange) {
         match change {
             TokenChange::Add { digest, name, role, lifetime_micros } => {
-                if self.0.contains_key(&digest) || self.is_taken(&name) || self.is_full() {
+                if self.entries.0.contains_key(&digest) || self.is_taken(&name) || self.is_full() {
                     return;
                 }
                 let end = |lifetime| Timestamp::from_micros(now.micros().saturating_add(lifetime));
                 let expires = lifetime_micros.map(end);
-                let token = Token { name, role, created: now, expires, revoked: None };
-                Arc::make_mut(&mut self.0).insert(digest, token);
+                let token = Entry { name, role, created: now, expires, revoked: None };
+                Arc::make_mut(&mut self.entries.0).insert(digest, token);
+            }
+            TokenChange::Enforce(checks) => self.restrictions.checks = self.checks().max(checks),
+            TokenChange::Suspend => {
+                self.restrictions.suspended = Arc::new(self.unrevoked().collect())
+            }
+            TokenChange::Resume(digest) => {
+                Arc::make_mut(&mut self.restrictions.suspended).remove(&digest);
             }
             TokenChange::Revoke(digest) => {
-                let all = Arc::make_mut(&mut self.0);
+                Arc::make_mut(&mut self.restrictions.suspended).remove(&digest);
+                let all = Arc::make_mut(&mut self.entries.0);
                 if let Some(token) = all.get_mut(&digest) {
                     token.revoked.get_or_insert(now);
                 }

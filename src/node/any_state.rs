@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
@@ -10,8 +11,9 @@ use tokio::sync::watch;
 use crate::env::{Env, rt};
 use crate::machine::command::Instruction;
 use crate::machine::examination::StateFlaw;
+use crate::machine::retries::EarlierAttempt;
 use crate::machine::tokens::Tokens;
-use crate::machine::{Active, Machine, Position, Proposal, Replicated, Timestamp};
+use crate::machine::{Active, IdempotencyKey, Machine, Position, Proposal, Replicated, Timestamp};
 use crate::raft::backup::{self, Header, Prepared};
 use crate::raft::machine_health::Examination;
 use crate::raft::{AppliedState, ClusterClock, EntryId, Membership};
@@ -34,6 +36,12 @@ pub(super) trait AnyState: Any + Send + Sync {
     fn upgrade_obstacle(&self) -> Option<&'static str>;
     fn tokens(&self) -> &Tokens;
     fn is_retry(&self, proposal: &Proposal) -> bool;
+    fn earlier_attempt(
+        &self,
+        command: &[u8],
+        key: &IdempotencyKey,
+        age: Duration,
+    ) -> EarlierAttempt;
     fn state_bytes(&self) -> u64;
     fn encoded_bytes(&self) -> Option<u64>;
     fn object_count(&self) -> usize;
@@ -113,6 +121,15 @@ impl<M: Machine> AnyState for Replicated<M> {
 
     fn is_retry(&self, proposal: &Proposal) -> bool {
         self.is_retry(proposal)
+    }
+
+    fn earlier_attempt(
+        &self,
+        command: &[u8],
+        key: &IdempotencyKey,
+        age: Duration,
+    ) -> EarlierAttempt {
+        self.earlier_attempt(command, key, age)
     }
 
     fn state_bytes(&self) -> u64 {

@@ -10,8 +10,8 @@ use super::member::Member;
 use super::read::Consistency;
 use super::timing::REQUEST_DEADLINE;
 use crate::env::{Env, rt};
-use crate::machine::Timestamp;
 use crate::machine::examination::StateFlaw;
+use crate::machine::{Timestamp, Version};
 use crate::raft::backup::{Header, Prepared, Sink};
 
 /// The encoder of a streamed backup is at most this many pieces ahead of the download.
@@ -57,6 +57,8 @@ impl<E: Env> Member<E> {
             cluster: self.identity.cluster,
             last: image.applied().ok_or(ReadError::Starting)?,
             members: members.clone(),
+            safeguards: (image.state().active().version.format >= Version::FORMAT_SECURED)
+                .then(|| self.setup.protection.in_force(image.state().tokens().checks())),
         };
         // Only reading the state back shows whether a known flaw has gone.
         let may_stream = may_stream && self.log.health().faults().flaw.is_none();

@@ -1,6 +1,7 @@
 //! The reasons for which a node stops, and for which a request to it fails.
 
 use std::io;
+use std::path::PathBuf;
 
 use uuid::Uuid;
 
@@ -106,6 +107,19 @@ pub enum RunError {
     /// acknowledged data is lost: the next start recovers, as after a crash.
     #[error("stopped without a last flush: the disk takes longer than {SHUTDOWN_LIMIT:?}")]
     StoppedLate,
+    /// Strangers could use a port, or a secured directory would be open: see
+    /// [`NodeOptions::insecure`](super::NodeOptions::insecure).
+    #[error("this node does not start, because {0}")]
+    Insecure(String),
+    /// The directory is empty, and the node has no cluster to join: see
+    /// [`Node::init`](super::Node::init).
+    #[error(
+        "{} is empty, and there is no -e. If the node has had data, check --data and the disk, or \
+         replace the member and give -e. To create a new cluster, run this command once with `init` in \
+         place of `node`, and start again",
+        .0.display()
+    )]
+    NoCluster(PathBuf),
     /// The options contradict each other.
     #[error("bad options: {0}")]
     Options(String),
@@ -136,6 +150,10 @@ pub enum ProposeError {
     /// The idempotency key was used with another request. The command was not applied.
     #[error("this idempotency key was sent with a different request")]
     KeyReused,
+    /// The request is a retry, and the nodes may have forgotten the key of its first attempt. This
+    /// attempt was not applied, but an earlier one may have been.
+    #[error("the nodes may have forgotten the key of the first attempt; read the state")]
+    KeyForgotten,
     /// The encoded command is longer than
     /// [`COMMAND_BYTES_MAX`](crate::machine::COMMAND_BYTES_MAX), or cannot be read back: see
     /// [`Machine`](crate::machine::Machine). It was not applied.

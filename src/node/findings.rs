@@ -16,8 +16,8 @@ pub(super) struct Findings<I> {
     pub(super) faulty: BTreeSet<NodeId>,
     /// The last failure of each function of the service, and its time.
     pub(super) incidents: BTreeMap<&'static str, (String, I)>,
-    /// The effect that this leader fails to finish.
-    pub(super) stuck_effect: Option<String>,
+    /// The effect that this leader fails to finish, and the handler's error in that text.
+    pub(super) stuck_effect: Option<(String, String)>,
 }
 
 impl<I> Default for Findings<I> {

@@ -75,6 +75,7 @@ mod peers;
 mod periodic;
 mod problems;
 mod propose;
+pub(crate) mod protection;
 mod quota;
 mod read;
 mod readiness;
@@ -218,6 +219,19 @@ impl<E: Env, M: Machine> Node<E, M> {
         self.erased().run_any().await
     }
 
+    /// Makes this node's new directory the founder of a cluster. Call it instead of
+    /// [`run`](Self::run), once, and only when an operator asks.
+    ///
+    /// Beyond loopback, a node with an empty directory and no [ensemble](NodeOptions::ensemble) does
+    /// not start: it may be a member that has lost its disk.
+    ///
+    /// # Errors
+    ///
+    /// When the directory cannot be used, or belongs to a cluster already.
+    pub async fn init(&self) -> Result<(), RunError> {
+        self.parts.setup.init().await
+    }
+
     /// Asks the node to stop. It refuses new requests, and finishes those in progress, for about
     /// [`REQUEST_DEADLINE`] at most. A leader also hands over its leadership. [`run`](Self::run)
     /// returns after that.
@@ -275,12 +289,6 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// The transport of the Kafka port, if that has its own. Set it before the node runs.
     pub(crate) fn kafka_transport(&self) -> &OnceLock<crate::transport::Transport> {
         &self.parts.setup.kafka_transport
-    }
-
-    /// The ports through which other machines control this node, each with its remedy.
-    #[cfg(feature = "http")]
-    pub(crate) fn exposures(&self) -> &parking_lot::Mutex<Vec<&'static str>> {
-        &self.parts.setup.exposures
     }
 
     /// The started node, or `None` before it has opened its directory.

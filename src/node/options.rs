@@ -10,7 +10,7 @@ use crate::machine::Version;
 use crate::raft::NodeId;
 use crate::raft::config::RaftOptions;
 use crate::raft::observe::Observer;
-use crate::transport::TlsOptions;
+use crate::transport::{TlsOptions, host_of};
 
 /// Default limit on ordinary HTTP connections. Each takes a file descriptor and about 20 KiB.
 pub(crate) const HTTP_CONNECTIONS_MAX: usize = 4_096;
@@ -46,12 +46,12 @@ pub struct NodeOptions {
     pub raft_listen: Option<String>,
     /// The `HOST:PORT` at which clients reach the node.
     pub http_addr: String,
-    /// Further host names under which browsers may reach the node, such as the name of a proxy. IP
-    /// addresses, `localhost` and the hosts of the members need no entry, and other clients may use
-    /// any name.
+    /// Further host names under which clients reach the node, such as the name of a proxy. Browsers
+    /// need a known name, and so do all clients of an open node on loopback. IP addresses, `localhost`
+    /// and the hosts of the members need no entry.
     pub http_names: Vec<String>,
-    /// Raft addresses of members of the cluster to join. A node with a new directory and an empty
-    /// ensemble creates a cluster.
+    /// Raft addresses of members of the cluster to join. On loopback, a node with a new directory and
+    /// an empty ensemble creates a cluster. Elsewhere, that needs [`init`](super::Node::init).
     ///
     /// All nodes may also have the same list, which then includes their own addresses. The node with
     /// the lowest id creates the cluster when every node of the list runs with a new directory.
@@ -89,10 +89,16 @@ pub struct NodeOptions {
     /// The [permanent id](super::ClusterStatus::permanent_id), if this node founds a cluster. By
     /// default, it is the id of that cluster.
     pub permanent_id: Option<Uuid>,
-    /// The certificates for all listeners, and for calls to other nodes.
+    /// The certificates for all listeners, and for calls to other nodes. In a cluster that is founded
+    /// with them, HTTP clients must sign in.
     pub tls: Option<TlsOptions>,
     /// Whether HTTP clients need a token or a certificate: see [`access`](crate::http::access).
     pub authenticates: bool,
+    /// Whether the operator has turned the sign-in off, although TLS implies it.
+    pub(crate) declines_auth: bool,
+    /// Lets the node start although strangers can use a port that is bound beyond loopback, or although
+    /// its directory was secured before.
+    pub insecure: bool,
     /// A token with the role `admin` that this node accepts, even without a cluster. It cannot be
     /// revoked, so use it to create other tokens.
     pub admin_token: Option<Secret>,
@@ -131,9 +137,20 @@ impl NodeOptions {
             permanent_id: None,
             tls: None,
             authenticates: false,
+            declines_auth: false,
+            insecure: false,
             admin_token: None,
             observer: None,
         }
+    }
+
+    /// [`tls`](Self::tls), with the names that a cluster's key puts into the node's certificate.
+    pub(crate) fn own_tls(&self) -> Option<TlsOptions> {
+        let addrs = [&self.raft_addr, &self.http_addr].map(|addr| host_of(addr));
+        let names =
+            self.http_names.iter().cloned().chain(["localhost", "127.0.0.1"].map(String::from));
+        let hosts = addrs.into_iter().chain(names).collect();
+        Some(self.tls.clone()?.issuing_for(format!("node-{}", self.id), hosts))
     }
 
     /// Reports every step of the node to `observer`.

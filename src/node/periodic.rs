@@ -57,13 +57,18 @@ impl<E: Env> Member<E> {
     pub(super) async fn watch_progress(&self) -> Infallible {
         let mut pending = None;
         let (mut compared, mut seen) = (None, None);
-        let mut warnings = Quiet::default();
+        let (mut warnings, mut failures) = (Quiet::default(), Quiet::default());
         loop {
             rt::sleep::<E>(PERIODIC_PAUSE).await;
             if warnings.note(rt::now::<E>()).is_some() {
                 for warning in self.setup.warnings() {
                     tracing::warn!("{warning}");
                 }
+            }
+            if let Err(error) = Box::pin(self.keep_safeguards()).await
+                && failures.note(rt::now::<E>()).is_some()
+            {
+                tracing::error!(%error, "cannot note in the directory that it is secured");
             }
             self.check_progress(&mut pending).await;
             self.forget_earlier_versions().await;

@@ -15,6 +15,9 @@ use super::{ClusterStatus, Node};
 use crate::env::{DiskSpace, Env, rt};
 use crate::machine::Machine;
 
+/// Stands for a text of the service's own code.
+const PRIVATE: &str = "(only admins see the message)";
+
 /// A quota or a limit counts as used up if less than one part in this many is free.
 const FREE_SHARE: u64 = 20;
 
@@ -63,13 +66,22 @@ impl<E: Env, M: Machine> Node<E, M> {
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = self.parts.setup.warnings();
         warnings.extend(self.member().and_then(Member::upgrade_warning));
+        warnings.extend(self.security_warnings());
         warnings
     }
 
-    /// `status` with the problems and the warnings of this node, and the next upgrade.
-    pub(crate) fn with_problems(&self, status: ClusterStatus) -> ClusterStatus {
+    /// `status` with the problems and the warnings of this node, and the next upgrade. Only an admin gets
+    /// the errors and panics of the service's own code, which may contain its secrets.
+    pub(crate) fn with_problems(&self, status: ClusterStatus, is_admin: bool) -> ClusterStatus {
         let upgrade = self.member().and_then(Member::pending_upgrade);
-        ClusterStatus { problems: self.problems(), warnings: self.warnings(), upgrade, ..status }
+        let mut problems = self.problems();
+        for private in
+            self.member().filter(|_| !is_admin).into_iter().flat_map(Member::private_texts)
+        {
+            let hide = |problem: &mut String| *problem = problem.replace(&private, PRIVATE);
+            problems.iter_mut().for_each(hide);
+        }
+        ClusterStatus { problems, warnings: self.warnings(), upgrade, ..status }
     }
 
     fn few_descriptors(&self) -> Option<String> {

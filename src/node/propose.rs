@@ -17,6 +17,7 @@ use super::warrant;
 use crate::codec::DecodeError;
 use crate::env::{Env, catch_bug, rt};
 use crate::machine::command::{self, NoOutput, Unfit};
+use crate::machine::retries::EarlierAttempt;
 use crate::machine::{Applied, IdempotencyKey, Machine, Outcome, Proposal, Timestamp, Version};
 use crate::raft::network::CallError;
 use crate::raft::network::message::{Request, Response};
@@ -138,9 +139,17 @@ impl<E: Env> Member<E> {
     async fn attempt_until(
         &self,
         command: Option<Bytes>,
-        key: Option<IdempotencyKey>,
+        mut key: Option<IdempotencyKey>,
         deadline: rt::Instant<E>,
     ) -> Result<Applied, ProposeError> {
+        let age = key.as_mut().and_then(|key| key.retry_age.take());
+        if let (Some(command), Some(key), Some(age)) = (&command, &key, age) {
+            match Box::pin(self.earlier_attempt(command, key, age, deadline)).await? {
+                EarlierAttempt::Answered(applied) => return Ok(applied),
+                EarlierAttempt::Forgotten => return Err(ProposeError::KeyForgotten),
+                EarlierAttempt::NotApplied => {}
+            }
+        }
         let mut error = ProposeError::NoLeader;
         loop {
             if !self.is_warranted(deadline - rt::now::<E>().min(deadline)).await {
@@ -161,6 +170,21 @@ impl<E: Env> Member<E> {
             }
             rt::sleep::<E>(RETRY_PAUSE.min(left)).await;
         }
+    }
+
+    /// The fate of the attempts of the last `age` to apply `command`, as the leader knows it.
+    async fn earlier_attempt(
+        &self,
+        command: &[u8],
+        key: &IdempotencyKey,
+        age: Duration,
+        deadline: rt::Instant<E>,
+    ) -> Result<EarlierAttempt, ProposeError> {
+        let begun = rt::now::<E>();
+        let left = deadline - begun.min(deadline);
+        let read = self.read_at(Consistency::Linearizable, left, Timestamp::ZERO, &|_, _| true);
+        let image = read.await.and_then(|it| self.shown(it)).map_err(|_| ProposeError::NoLeader)?;
+        Ok(image.state().earlier_attempt(command, key, age + (rt::now::<E>() - begun)))
     }
 
     /// Moves cluster time forward. Returns the new stamp, or `None` if it is unknown.

@@ -56,6 +56,10 @@ impl<E: Env> AnyNode<E> {
             return Ok(());
         };
         asked?;
+        let ports = self.posture().exposures().join(" and ");
+        if !ports.is_empty() {
+            tracing::warn!("strangers can use {ports}; see docs/operations/secure.md");
+        }
         assert!(self.parts.member.set(member.clone()).is_ok(), "a node runs once");
         member.run_unrivalled(listener).await
     }

@@ -11,6 +11,7 @@ use super::elections::Elections;
 use super::error::{ProposeError, RunError};
 use super::machine_type::MachineType;
 use super::options::NodeOptions;
+use super::protection::Protection;
 use super::requests::{InProgress, Requests};
 use crate::env::rt::{self, Select2};
 use crate::env::{Env, Listener};
@@ -19,7 +20,7 @@ use crate::quiet::Quiet;
 use crate::raft::network::{Entrance, Names};
 use crate::raft::storage::OpenFiles;
 use crate::raft::{NodeId, Timings};
-use crate::transport::{TlsMode, Transport, is_exposed};
+use crate::transport::Transport;
 
 /// Largest number of proposals that a node processes at the same time. It refuses further
 /// proposals, because they would only wait.
@@ -41,7 +42,7 @@ pub(super) struct Setup<E: Env> {
     pub(super) names: Names<E>,
     pub(super) transport: Transport,
     pub(super) kafka_transport: std::sync::OnceLock<Transport>,
-    pub(super) exposures: Mutex<Vec<&'static str>>,
+    pub(super) protection: Protection,
     pub(super) entrance: Entrance<E>,
     pub(super) timings: Timings,
     pub(super) elections: Elections,
@@ -60,14 +61,14 @@ pub(super) struct Setup<E: Env> {
 
 impl<E: Env> Setup<E> {
     pub(super) fn new(env: E, options: NodeOptions, machine: Box<dyn MachineType<E>>) -> Self {
-        let transport = Transport::of_node(&env, options.tls.clone(), &options.raft_addr);
+        let transport = Transport::of_node(&env, options.own_tls(), &options.raft_addr);
         Self {
             instance: options.instance.unwrap_or_else(rt::random_uuid::<E>),
             names: Names::new(env.clone()).of_node(transport.clone(), options.raft.clone()),
             entrance: Entrance::new(transport.clone()),
+            protection: Protection::new(&options, &transport),
             transport,
             kafka_transport: std::sync::OnceLock::new(),
-            exposures: Mutex::default(),
             timings: Timings::default(),
             elections: Elections::default(),
             env,
@@ -117,11 +118,8 @@ impl<E: Env> Setup<E> {
         let listener = self.env.listen(addr).await;
         let listener =
             listener.map_err(|source| RunError::Listen { addr: addr.clone(), source })?;
-        let is_open = self.transport.mode() != Some(TlsMode::Require);
-        if is_open && listener.local_addr().is_ok_and(|addr| is_exposed(&addr)) {
-            tracing::warn!(%addr, "the Raft port does not require TLS, so every program that reaches it controls the cluster; see --tls-cert");
-            self.exposures.lock().push("the Raft port without TLS; restart with --tls-cert");
-        }
+        let is_local = listener.local_addr().is_ok_and(|addr| self.env.is_loopback(&addr));
+        self.protection.describe(|posture| posture.exposes_raft = !is_local);
         Ok(listener)
     }
 

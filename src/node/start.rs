@@ -1,5 +1,6 @@
 //! Starts a node: opens its directory, finds or creates its cluster, and builds its parts.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -7,10 +8,13 @@ use uuid::Uuid;
 use super::error::RunError;
 use super::machine_type::{MachineParts, StartedMachine};
 use super::member::{Member, MemberParts, TaskState};
+use super::options::NodeOptions;
 use super::rivalry::Rivals;
 use super::service::ServiceSlot;
 use super::setup::Setup;
 use crate::env::{Env, rt};
+use crate::machine::Version;
+use crate::machine::tokens::Checks;
 use crate::raft::candidacy::Candidacy;
 use crate::raft::config::raft_config;
 use crate::raft::core_log::CoreLog;
@@ -45,37 +49,91 @@ impl<E: Env> Setup<E> {
         if let Some(fault) = self.transport.fault() {
             return Err(RunError::Options(format!("TLS cannot be used: {fault}")));
         }
-        let segment_bytes = options.raft.log_segment_bytes;
-        let opening = Store::open(env, &options.data, options.id, segment_bytes, &self.files);
-        let mut store = opening.await?;
-        let (listener, identity) = match store.identity() {
-            Some(identity) => (self.listen().await?, identity),
-            None => self.claim(&mut store).await?,
+        let mut store = self.open_store().await?;
+        let listener = self.listen().await?;
+        self.protection.open(&store).await?;
+        let known = store.identity();
+        let identity = match known {
+            Some(identity) => identity,
+            None => self.new_identity(self.find_cluster(&listener).await?),
         };
+        if store.is_unused() {
+            if identity.founder && self.first_version().format >= Version::FORMAT_SECURED {
+                self.protection.found();
+            }
+            self.protection.remember(&env, Checks::None).await?;
+        }
+        if known.is_none() {
+            self.claim(&mut store, identity).await?;
+        }
         let member = self.build(store, identity, service).await?;
         Ok((member, listener))
     }
 
-    /// Finds or creates a cluster, and records it in the new directory `store`.
-    async fn claim(&self, store: &mut Store<E>) -> Result<(E::Listener, Identity), RunError> {
-        let is_alone = self.options.ensemble.is_empty();
-        if is_alone && self.options.non_voter {
-            let reason = "a non-voter cannot create a cluster; name a member with -e";
-            return Err(RunError::Options(reason.to_owned()));
+    /// See [`Node::init`](super::Node::init).
+    pub(super) async fn init(&self) -> Result<(), RunError> {
+        self.check_founder()?;
+        let mut store = self.open_store().await?;
+        if let Some(Identity { cluster, .. }) = store.identity() {
+            let dir = self.absolute_data();
+            return Err(RunError::Options(format!(
+                "{} already belongs to cluster {cluster}",
+                dir.display()
+            )));
         }
-        let listener = self.listen().await?;
-        let found = if is_alone { None } else { self.wait_for_cluster(&listener).await? };
-        let founder = found.is_none();
-        if founder {
-            self.listen_before_founding(&listener).await?;
+        self.claim(&mut store, self.new_identity(None)).await
+    }
+
+    async fn open_store(&self) -> Result<Store<E>, OpenError> {
+        let NodeOptions { data, id, raft, .. } = &self.options;
+        Store::open(self.env.clone(), data, *id, raft.log_segment_bytes, &self.files).await
+    }
+
+    fn absolute_data(&self) -> PathBuf {
+        std::path::absolute(&self.options.data).unwrap_or_else(|_| self.options.data.clone())
+    }
+
+    fn check_founder(&self) -> Result<(), RunError> {
+        let reason = "a non-voter cannot create a cluster; name a member with -e";
+        if self.options.non_voter { Err(RunError::Options(reason.to_owned())) } else { Ok(()) }
+    }
+
+    /// The cluster of a node with a new directory. `None` if the node is to create it.
+    async fn find_cluster(&self, listener: &E::Listener) -> Result<Option<Uuid>, RunError> {
+        let NodeOptions { ensemble, raft_addr, .. } = &self.options;
+        let found = if ensemble.iter().all(|addr| addr == raft_addr) {
+            self.check_founder()?;
+            // A member that has lost its disk starts in the same way. If the other members are down,
+            // its clients would take a second cluster for theirs.
+            if self.protection.is_exposed() {
+                return Err(RunError::NoCluster(self.absolute_data()));
+            }
+            None
+        } else {
+            self.wait_for_cluster(listener).await?
+        };
+        if found.is_none() {
+            self.listen_before_founding(listener).await?;
         }
+        Ok(found)
+    }
+
+    /// This node as a new member of the cluster `found`, or as the founder of a new one.
+    fn new_identity(&self, found: Option<Uuid>) -> Identity {
         let cluster = found.unwrap_or_else(rt::random_uuid::<E>);
         let random = rt::random_uuid::<E>();
         let directory =
             if self.options.non_voter { Peer::directory_of_non_voter(random) } else { random };
-        let identity = Identity { cluster, node: self.id(), directory, founder };
+        Identity { cluster, node: self.id(), directory, founder: found.is_none() }
+    }
+
+    async fn claim(&self, store: &mut Store<E>, identity: Identity) -> Result<(), RunError> {
         store.claim(identity).await.map_err(OpenError::Io)?;
-        Ok((listener, identity))
+        if identity.founder {
+            let (cluster, data) = (identity.cluster, self.absolute_data());
+            tracing::info!(%cluster, data = %data.display(), "new cluster");
+        }
+        Ok(())
     }
 
     fn start_machine(

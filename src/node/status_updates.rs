@@ -18,15 +18,19 @@ const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl<E: Env, M: Machine> Node<E, M> {
     /// The status of this node: now, after each step of an election, after each change of members,
-    /// and otherwise every second. The stream ends when the node stops.
+    /// and otherwise every second. The stream ends when the node stops. `is_admin` says that the
+    /// reader may see the errors of the service's code.
     #[doc(hidden)]
-    pub fn status_updates(&self) -> impl Stream<Item = NodeStatus> + Send + use<E, M> {
-        stream::unfold((self.clone(), None), |(node, last)| async {
+    pub fn status_updates(
+        &self,
+        is_admin: bool,
+    ) -> impl Stream<Item = NodeStatus> + Send + use<E, M> {
+        stream::unfold((self.clone(), None), move |(node, last)| async move {
             let mut status = match last {
                 None => node.node_status(),
                 Some(last) => node.status_after(&last).await?,
             };
-            status.cluster = node.with_problems(status.cluster);
+            status.cluster = node.with_problems(status.cluster, is_admin);
             Some((status.clone(), (node, Some(status))))
         })
     }

@@ -10,13 +10,14 @@ use std::time::Duration;
 use sha2::{Digest as _, Sha256};
 
 use super::error::{ProposeError, ReadError};
+use super::member::Member;
 use super::timing::REQUEST_DEADLINE;
 use super::warrant::CONFIRMATION;
 use super::{Consistency, Node};
 use crate::access::{AccessRole, Secret};
 use crate::env::{Env, rt};
 use crate::machine::command::encode_tokens;
-use crate::machine::tokens::{Digest, TokenChange};
+use crate::machine::tokens::{Digest, TokenChange, Tokens};
 use crate::machine::{IdempotencyKey, Machine, TOKENS_MAX, Timestamp, Token, Version};
 use crate::program_name::PROGRAM;
 use crate::quote::quoted;
@@ -54,9 +55,9 @@ pub enum TokenError {
     /// No token has this name.
     #[error("no token has this name")]
     Unknown,
-    /// The cluster's format has no tokens.
-    #[error("tokens need format 5; run `{PROGRAM} upgrade` first")]
-    UpgradeNeeded,
+    /// The change needs this format.
+    #[error("this needs format {0}; run `{PROGRAM} upgrade` first")]
+    UpgradeNeeded(u8),
     /// The tokens could not be read. Nothing was changed.
     #[error(transparent)]
     Read(#[from] ReadError),
@@ -74,6 +75,11 @@ pub(crate) enum TokenRefusal {
     Revoked(String),
     #[error("the token {0:?} has expired")]
     Expired(String),
+    #[error(
+        "the token {0:?} is suspended, because the cluster was restored; an admin can run \
+         `{PROGRAM} tokens resume`"
+    )]
+    Suspended(String),
 }
 
 pub(crate) fn digest_of(secret: &str) -> Digest {
@@ -118,7 +124,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     #[doc(hidden)]
     pub async fn tokens(&self) -> Result<Vec<Token>, ReadError> {
         let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
-        let mut tokens: Vec<_> = image.state().tokens().all().cloned().collect();
+        let mut tokens: Vec<_> = image.state().tokens().all().collect();
         tokens.sort_by(|a, b| (&a.name, a.created).cmp(&(&b.name, b.created)));
         Ok(tokens)
     }
@@ -165,7 +171,7 @@ impl<E: Env, M: Machine> Node<E, M> {
             .await?;
         let (tokens, created) = (image.state().tokens(), image.state().last_stamp());
         if image.state().active().version.format <= Version::FIRST.format {
-            return Err(TokenError::UpgradeNeeded);
+            return Err(TokenError::UpgradeNeeded(Version::FIRST.format + 1));
         }
         if tokens.is_taken(name) {
             return Err(TokenError::Taken(name.to_owned()));
@@ -174,7 +180,7 @@ impl<E: Env, M: Machine> Node<E, M> {
             return Err(TokenError::Full);
         }
         let expires = lifetime.map(|lifetime| created + lifetime);
-        Ok(Token { name: name.to_owned(), role, created, expires, revoked: None })
+        Ok(Token { name: name.to_owned(), role, created, expires, revoked: None, suspended: false })
     }
 
     /// Revokes the token `name`, or confirms that it is revoked. After this returns, the token
@@ -187,11 +193,27 @@ impl<E: Env, M: Machine> Node<E, M> {
     pub async fn revoke_token(&self, name: &str) -> Result<Token, TokenError> {
         let deadline = rt::now::<E>() + REQUEST_DEADLINE;
         let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
-        let digest = *image.state().tokens().named(name).ok_or(TokenError::Unknown)?.0;
+        let digest = image.state().tokens().named(name).ok_or(TokenError::Unknown)?;
         drop(image);
         let token = self.change_token(&TokenChange::Revoke(digest), &digest, deadline).await?;
         rt::sleep::<E>(self.options().raft.stretch(REVOCATION_WAIT)).await;
         token.ok_or(TokenError::Unknown)
+    }
+
+    /// Ends the suspension of the token `name`.
+    pub(crate) async fn resume_token(&self, name: &str) -> Result<Token, TokenError> {
+        let deadline = rt::now::<E>() + REQUEST_DEADLINE;
+        let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
+        let digest = image.state().tokens().named(name).ok_or(TokenError::Unknown)?;
+        let token = image.state().tokens().get(&digest).ok_or(TokenError::Unknown)?;
+        drop(image);
+        if token.revoked.is_some() {
+            return Err(TokenError::Invalid(
+                "the token is revoked for good; create a new one".into(),
+            ));
+        }
+        let resumed = self.change_token(&TokenChange::Resume(digest), &digest, deadline).await?;
+        resumed.ok_or(TokenError::Unknown)
     }
 
     /// Makes `change`, and returns the token with `digest` afterwards.
@@ -203,45 +225,60 @@ impl<E: Env, M: Machine> Node<E, M> {
     ) -> Result<Option<Token>, TokenError> {
         let _request = self.parts.setup.take_request().ok_or(ProposeError::Stopping)?;
         let member = self.member().ok_or(ProposeError::NoLeader)?;
-        if member.images.borrow().state().active().version.format < change.format() {
-            return Err(TokenError::UpgradeNeeded);
-        }
-        // A key allows retries. The state does not remember it, because the change can be repeated.
-        let key = IdempotencyKey::new("token".to_owned(), 0).ok();
-        let stamp = member.submit(Some(encode_tokens(change)), key, deadline).await?.stamp;
-        let applied = member.wait_for(|image| image.state().last_stamp() >= stamp);
-        let image = rt::timeout::<E, _>(deadline - rt::now::<E>().min(deadline), applied).await;
-        Ok(image.flatten().ok_or(ProposeError::Unknown)?.state().tokens().get(digest).cloned())
+        // A suspension that came later would undo the change.
+        member.replicate_safeguards(deadline).await?;
+        Ok(member.change_tokens(change, deadline).await?.get(digest))
     }
 
     /// The token with `digest`, by this node's own state.
     pub(crate) fn known_token(&self, digest: &Digest) -> Result<Token, TokenRefusal> {
         let image = self.member().ok_or(TokenRefusal::Unknown)?.images.borrow();
-        let token = image.state().tokens().get(digest).ok_or(TokenRefusal::Unknown)?.clone();
+        let token = image.state().tokens().get(digest).ok_or(TokenRefusal::Unknown)?;
+        let is_suspended = token.suspended || self.protection().safeguards().suspends_tokens;
         let is_over = |end: Timestamp| end <= image.clock().reading(rt::now::<E>());
         match token.revoked {
             Some(_) => Err(TokenRefusal::Revoked(token.name)),
             None if token.expires.is_some_and(is_over) => Err(TokenRefusal::Expired(token.name)),
+            None if is_suspended => Err(TokenRefusal::Suspended(token.name)),
             None => Ok(token),
         }
     }
 
-    /// Like [`known_token`](Self::known_token). It first asks the leader if the token is unknown
-    /// here, or if it is used for a change and the state is not confirmed.
-    pub(crate) async fn current_token(
+    /// Brings the state up to date if the token with `digest` is unknown or suspended here, or if it
+    /// is used for a change and the state is not confirmed.
+    pub(crate) async fn confirm_token(
         &self,
         digest: &Digest,
         is_change: bool,
-    ) -> Result<Result<Token, TokenRefusal>, ReadError> {
+    ) -> Result<(), ReadError> {
         let member = self.member().ok_or(ReadError::Starting)?;
         match self.known_token(digest) {
-            Err(TokenRefusal::Unknown) => {}
+            Err(TokenRefusal::Unknown | TokenRefusal::Suspended(_)) => {}
             Ok(_) if is_change && !member.is_confirmed() => {}
-            known => return Ok(known),
+            _ => return Ok(()),
         }
         let _request = self.parts.setup.take_request().ok_or(ReadError::Stopping)?;
         let confirming = rt::timeout::<E, _>(REQUEST_DEADLINE, member.confirm_credentials());
         Box::pin(confirming).await.ok_or(ReadError::NoLeader)?;
-        Ok(self.known_token(digest))
+        Ok(())
+    }
+}
+
+impl<E: Env> Member<E> {
+    /// Makes `change`, and returns the tokens afterwards.
+    pub(super) async fn change_tokens(
+        &self,
+        change: &TokenChange,
+        deadline: rt::Instant<E>,
+    ) -> Result<Tokens, TokenError> {
+        if self.active_version().format < change.format() {
+            return Err(TokenError::UpgradeNeeded(change.format()));
+        }
+        // A key allows retries. The state does not remember it, because the change can be repeated.
+        let key = IdempotencyKey::new("token".to_owned(), 0).ok();
+        let stamp = self.submit(Some(encode_tokens(change)), key, deadline).await?.stamp;
+        let applied = self.wait_for(|image| image.state().last_stamp() >= stamp);
+        let image = rt::timeout::<E, _>(deadline - rt::now::<E>().min(deadline), applied).await;
+        Ok(image.flatten().ok_or(ProposeError::Unknown)?.state().tokens().clone())
     }
 }

@@ -5,6 +5,7 @@
 //! | 8 | [`MAGIC`] |
 //! | 8 | the length of the whole file, little-endian |
 //! | … | the [`Header`], as a versioned value |
+//! | … | if that value has format 7, the [`Safeguards`] |
 //! | … | the state, as in a snapshot |
 //! | 8 | the [`checksum`] of everything before it |
 
@@ -12,12 +13,13 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::database::Safeguards;
 use super::types::{EntryId, NodeId, Peer};
 use super::{checksum, wire};
 use crate::codec::{self, DecodeError, Parts};
 use crate::env::catch_bug;
-use crate::machine::Machine;
 use crate::machine::examination::{StateCopy, StateFlaw};
+use crate::machine::{Machine, Version};
 use crate::probe::buggify;
 
 const MAGIC: &[u8; 8] = b"YAKtBack";
@@ -44,6 +46,9 @@ pub(crate) struct Header {
     pub(crate) last: EntryId,
     #[serde(with = "wire")]
     pub(crate) members: openraft::Membership<NodeId, Peer>,
+    /// `None` before format 7, so that release 0.5.0 can restore the backup.
+    #[serde(skip)]
+    pub(crate) safeguards: Option<Safeguards>,
 }
 
 /// The reason why bytes are no usable backup.
@@ -129,7 +134,11 @@ pub(crate) fn prepare<M: Machine>(
 
 /// The bytes before the state, with a length of 0.
 fn start_of(header: &Header) -> Vec<u8> {
-    codec::encode_versioned_to([*MAGIC, [0; 8]].concat(), header)
+    let start = [*MAGIC, [0; 8]].concat();
+    match header.safeguards {
+        Some(safeguards) => codec::append(start, Version::FORMAT_SECURED, &(header, safeguards)),
+        None => codec::encode_versioned_to(start, header),
+    }
 }
 
 fn piece_bytes() -> usize {
@@ -164,6 +173,11 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<(Header, Bytes), InvalidBackup> {
         return Err(InvalidBackup::Length { found, expected });
     }
     let whole = checksum::verify(MAGIC, bytes, "backup").map_err(|_| InvalidBackup::Checksum)?;
+    if let Some(mut parts) = Parts::of_format(Version::FORMAT_SECURED, &whole[START_BYTES..]) {
+        let (header, safeguards) = parts.take()?;
+        let header = Header { safeguards: Some(safeguards), ..header };
+        return Ok((header, bytes.slice_ref(parts.rest())));
+    }
     let mut parts = Parts::of(&whole[START_BYTES..])?;
     Ok((parts.take()?, bytes.slice_ref(parts.rest())))
 }
@@ -178,7 +192,7 @@ mod tests {
         let mut state = crate::machine::Replicated::<Text>::default();
         state.run(Timestamp::ZERO, &READ_BACK_BYTES_MAX);
         let (last, members) = (EntryId::new_term_index(2, 9), openraft::Membership::default());
-        let header = Header { cluster: Uuid::max(), last, members };
+        let header = Header { safeguards: None, cluster: Uuid::max(), last, members };
         let Ok(Prepared::Streamed(len, write)) = prepare(&header, state.copy().unwrap(), true)
         else {
             panic!("the backup is in memory");
@@ -211,7 +225,11 @@ mod tests {
         state.run(Timestamp::ZERO, &7);
         let (last, members) = (EntryId::new_term_index(2, 9), openraft::Membership::default());
         let bytes = Bytes::from(
-            encode(&Header { cluster: Uuid::max(), last, members }, state.copy().unwrap()).unwrap(),
+            encode(
+                &Header { safeguards: None, cluster: Uuid::max(), last, members },
+                state.copy().unwrap(),
+            )
+            .unwrap(),
         );
         let (header, found) = decode(&bytes).unwrap();
         assert_eq!((header.last, found.to_vec()), (last, state.encode()));

@@ -14,7 +14,7 @@ use redb::{Database, StorageBackend};
 use uuid::Uuid;
 
 use super::database::{
-    self, CLAIMED_NAME, FILE_NAME, Identity, Origin, catch_panic, open_database,
+    self, CLAIMED_NAME, FILE_NAME, Identity, Origin, Safeguards, catch_panic, open_database,
 };
 use super::log::StoppedLog;
 use super::memory_file::MemoryFile;
@@ -33,6 +33,7 @@ use crate::machine::{Proposal, Timestamp};
 pub(crate) struct Contents {
     pub(crate) identity: Identity,
     pub(crate) origin: Option<Origin>,
+    pub(crate) safeguards: Safeguards,
     pub(crate) is_condemned: bool,
     pub(crate) snapshot: Option<(SnapshotMeta, Bytes)>,
     pub(crate) log: Recovered,
@@ -62,6 +63,7 @@ pub(crate) struct Fresh {
     pub(crate) identity: Identity,
     pub(crate) secret: u64,
     pub(crate) clock: Timestamp,
+    pub(crate) safeguards: Safeguards,
 }
 
 /// A data directory. Its methods block on the disk.
@@ -98,8 +100,8 @@ impl<E: Env> Directory<E> {
         let results = log.results().clone();
         let log = log.recovered(snapshot.as_ref().and_then(|(meta, _)| meta.last_log_id))?;
         check_no_gap(log.snapshot, log.purged)?;
-        let origin = Origin::read(&database)?;
-        Ok(Some(Contents { identity, origin, is_condemned, snapshot, log, results }))
+        let (origin, safeguards) = (Origin::read(&database)?, Safeguards::read(&database)?);
+        Ok(Some(Contents { identity, origin, safeguards, is_condemned, snapshot, log, results }))
     }
 
     fn copy(&self, name: &str) -> io::Result<MemoryFile> {
@@ -180,6 +182,7 @@ impl<E: Env> Directory<E> {
         permanent_id: Uuid,
         fresh: Fresh,
     ) -> Result<(), OpenError> {
+        fresh.safeguards.write(database)?;
         let (term, index) = (end.term + 1, end.last.index);
         let command = Some(Label::Resume { permanent_id }.encode());
         let resume = SharedProposal(Proposal { clock: fresh.clock, key: None, command }.into());

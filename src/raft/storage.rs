@@ -21,7 +21,7 @@ use redb::Database;
 
 use super::database::{self, check_and_find_snapshot_end, claim, open_database};
 pub use super::database::{CLAIMED_NAME, FILE_NAME, Identity, Rows, SnapshotData, SnapshotStore};
-pub(crate) use super::database::{Origin, OriginStore};
+pub(crate) use super::database::{Origin, OriginStore, SafeguardStore, Safeguards};
 pub use super::log::LogStore;
 use super::log::OpenLog;
 use super::observe::{Observer, Step};
@@ -39,6 +39,7 @@ pub struct Store<E: Env> {
     claimed: Arc<OpenFile<E::Disk>>,
     identity: Option<Identity>,
     origin: Option<Origin>,
+    safeguards: Safeguards,
 }
 
 impl<E: Env> Store<E> {
@@ -72,22 +73,32 @@ impl<E: Env> Store<E> {
                 (true, None) => log.create()?,
                 (false, _) => {}
             }
-            let origin = Origin::read(&database)?;
-            Ok((database, identity, origin, log))
+            let rows = (Origin::read(&database)?, Safeguards::read(&database)?);
+            Ok((database, identity, rows, log))
         });
-        let (database, identity, origin, log) = opened.await??;
+        let (database, identity, (origin, safeguards), log) = opened.await??;
         if let Some(identity) = identity
             && identity.node != node
         {
             return Err(OpenError::OtherNode { found: identity.node, asked: node });
         }
-        Ok(Self { env, database: Arc::new(database), log, claimed, identity, origin })
+        Ok(Self { env, database: Arc::new(database), log, claimed, identity, origin, safeguards })
     }
 
     /// The node that the directory belongs to, or `None` for a new directory.
     #[must_use]
     pub fn identity(&self) -> Option<Identity> {
         self.identity
+    }
+
+    /// The security that the directory remembered when it was opened, and the way to change it.
+    pub(crate) fn safeguards(&self) -> (Safeguards, SafeguardStore) {
+        (self.safeguards, SafeguardStore::new(&self.database))
+    }
+
+    /// Whether the directory has never taken part in an election, so that it has no data.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.log.has_no_vote()
     }
 
     pub(crate) fn origin(&self) -> OriginStore {

@@ -10,7 +10,7 @@ use crate::codec::Encoded;
 use crate::env::Env;
 use crate::machine::{Machine, Replicated};
 use crate::raft::offline::Directory;
-use crate::raft::storage::Origin;
+use crate::raft::storage::{Origin, Safeguards};
 use crate::raft::{EntryId, Incompatible, NodeId, TermIndex, backup};
 
 /// A backup whose checksum is correct.
@@ -19,6 +19,8 @@ pub struct Backup {
     summary: Summary,
     last: EntryId,
     state: Bytes,
+    /// Those of the restored directory.
+    safeguards: Safeguards,
 }
 
 impl Backup {
@@ -39,7 +41,9 @@ impl Backup {
             time,
             members: summary::members(&header.members),
         };
-        Ok(Self { summary, last: header.last, state })
+        let safeguards =
+            Safeguards { suspends_tokens: true, ..header.safeguards.unwrap_or_default() };
+        Ok(Self { summary, last: header.last, state, safeguards })
     }
 
     /// The backup of a state from [`Replicated::around`], which continues the cluster `former`.
@@ -55,7 +59,28 @@ impl Backup {
             time: state.last_stamp(),
             members: former.map(|it| it.members.clone()).unwrap_or_default(),
         };
-        Self { summary, last, state: state.encode().into() }
+        let checks = state.tokens().checks();
+        let is_secured = checks > crate::machine::tokens::Checks::None;
+        let safeguards = Safeguards {
+            requires_tls: is_secured,
+            authenticates: is_secured,
+            checks,
+            suspends_tokens: true,
+        };
+        Self { summary, last, state: state.encode().into(), safeguards }
+    }
+
+    /// Lets the tokens work after the restore, also those that were revoked after the backup.
+    #[must_use]
+    pub const fn keeping_tokens(mut self) -> Self {
+        self.safeguards.suspends_tokens = false;
+        self
+    }
+
+    /// Whether the restored node needs the security of the cluster that made the backup.
+    #[cfg(feature = "app")]
+    pub(crate) fn is_secured(&self) -> bool {
+        self.safeguards.is_secured()
     }
 
     /// The origin of the backup.
@@ -102,7 +127,7 @@ impl Backup {
         dir: &Path,
         node: NodeId,
     ) -> Result<(), RecoveryError> {
-        let (directory, fresh) = (Directory::new(env, dir), fresh(env, node));
+        let (directory, fresh) = (Directory::new(env, dir), fresh(env, node, self.safeguards));
         let (this, dir) = (self.clone(), dir.to_owned());
         blocking(env, move || {
             if !directory.is_free()? {

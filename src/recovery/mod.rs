@@ -14,6 +14,9 @@
 //! so nodes of the former one are refused. It keeps the
 //! [permanent id](crate::node::ClusterStatus::permanent_id), and has at least format 5.
 //!
+//! The data may lack the revocation of a token. So the new cluster suspends all tokens, unless you call
+//! [`Backup::keeping_tokens`] or [`Survivor::keeping_tokens`].
+//!
 //! Restore or recover only one node. If several such clusters reach each other, all but one stop
 //! with [`RunError::Rival`](crate::node::RunError::Rival).
 //!
@@ -36,7 +39,7 @@ use std::path::PathBuf;
 use crate::env::{Env, rt};
 use crate::machine::Timestamp;
 use crate::raft::offline::Fresh;
-use crate::raft::storage::{Identity, Origin};
+use crate::raft::storage::{Identity, Origin, Safeguards};
 use crate::raft::{Incompatible, NodeId, OpenError};
 
 mod backup;
@@ -73,13 +76,14 @@ pub enum RecoveryError {
 }
 
 /// The identity of `node` in a new cluster.
-fn fresh<E: Env>(env: &E, node: NodeId) -> Fresh {
+fn fresh<E: Env>(env: &E, node: NodeId, safeguards: Safeguards) -> Fresh {
     let (cluster, directory) = (rt::random_uuid::<E>(), rt::random_uuid::<E>());
     let micros = u64::try_from(env.wall_clock().as_micros()).unwrap_or(u64::MAX);
     Fresh {
         identity: Identity { cluster, node, directory, founder: false },
         secret: rt::random::<E>(),
         clock: Timestamp::from_micros(micros),
+        safeguards,
     }
 }
 

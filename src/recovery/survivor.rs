@@ -11,6 +11,7 @@ use crate::machine::{Active, Machine, Replicated, Timestamp, Version, predecesso
 use crate::raft::offline::{Contents, Directory};
 use crate::raft::results::StoredResults;
 use crate::raft::state_machine::Replay;
+use crate::raft::storage::Safeguards;
 use crate::raft::{EntryId, Incompatible, NodeId, Payload, TermIndex};
 
 /// The data in the directory of a stopped node, with correct checksums.
@@ -19,6 +20,7 @@ pub struct Survivor {
     pub(super) contents: Contents,
     last: EntryId,
     summary: Summary,
+    suspends_tokens: bool,
 }
 
 impl fmt::Debug for Survivor {
@@ -38,7 +40,13 @@ impl Survivor {
         blocking(env, move || {
             let found = directory.read()?.and_then(|contents| Some((contents.last()?, contents)));
             let Some((last, contents)) = found else { return Err(RecoveryError::Empty(dir)) };
-            Ok(Self { summary: summarize(&contents, last)?, dir, contents, last })
+            Ok(Self {
+                summary: summarize(&contents, last)?,
+                dir,
+                contents,
+                last,
+                suspends_tokens: true,
+            })
         })
         .await
     }
@@ -100,6 +108,13 @@ impl Survivor {
         .await
     }
 
+    /// Lets the tokens work after the recovery, also those whose revocation this node has missed.
+    #[must_use]
+    pub const fn keeping_tokens(mut self) -> Self {
+        self.suspends_tokens = false;
+        self
+    }
+
     /// Makes this node the only voter of a new cluster, with all entries of its log. Changes that
     /// only other nodes had are lost. After an interruption, read and recover the directory again.
     ///
@@ -109,7 +124,10 @@ impl Survivor {
     ///
     /// See [`RecoveryError`].
     pub async fn recover<E: Env>(self, env: &E) -> Result<(), RecoveryError> {
-        let (directory, fresh) = (Directory::new(env, &self.dir), fresh(env, self.node()));
+        let safeguards =
+            Safeguards { suspends_tokens: self.suspends_tokens, ..self.contents.safeguards };
+        let (directory, fresh) =
+            (Directory::new(env, &self.dir), fresh(env, self.node(), safeguards));
         blocking(env, move || {
             // The caller may have waited for a confirmation.
             let now = directory.read()?.filter(|now| now.last() == Some(self.last));

@@ -37,11 +37,19 @@ impl<'a> Address<'a> {
     }
 }
 
-/// The address of the member at `authority`, with the prefix of the address `known`.
+impl std::fmt::Display for Address<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let scheme =
+            self.is_https.map_or("", |is_https| if is_https { "https://" } else { "http://" });
+        write!(f, "{scheme}{}{}", self.authority, self.prefix)
+    }
+}
+
+/// The address of the member at `authority`, with the scheme and the prefix of the address `known`.
 pub(crate) fn of_member(authority: &str, known: &str) -> String {
     match Address::parse(known) {
         // A member without HTTP has an empty address.
-        Ok(known) if !authority.is_empty() => format!("{authority}{}", known.prefix),
+        Ok(known) if !authority.is_empty() => Address { authority, ..known }.to_string(),
         _ => authority.to_owned(),
     }
 }
@@ -66,8 +74,8 @@ mod tests {
     }
 
     #[test]
-    fn a_member_has_the_prefix_of_a_known_node() {
-        assert_eq!(of_member("b:2", "https://a:1/locks/"), "b:2/locks");
+    fn a_member_has_the_scheme_and_the_prefix_of_a_known_node() {
+        assert_eq!(of_member("b:2", "https://a:1/locks/"), "https://b:2/locks");
         assert_eq!(of_member("b:2", "a:1"), "b:2");
         assert_eq!(of_member("", "a:1/locks"), "");
     }

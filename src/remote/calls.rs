@@ -10,9 +10,8 @@ use serde::de::DeserializeOwned;
 
 use super::connection::Connection;
 use super::{ClientError, RETRY_PAUSE, Remote};
-use crate::app::protocol::DOUBT_HEADER;
 use crate::env::{Env, rt};
-use crate::http::idempotency::IDEMPOTENCY_KEY;
+use crate::http::idempotency::{IDEMPOTENCY_KEY, RETRY_AGE};
 use crate::machine::IDEMPOTENCY_RETENTION;
 
 /// A change that may have taken effect is retried for at most this long. Later, the nodes could
@@ -106,8 +105,8 @@ impl<A, E: Env> Remote<A, E> {
         loop {
             let (mut request, begun) = (request.clone(), rt::now::<E>());
             let left = deadline - begun.min(deadline);
-            if let Some(since) = doubted.filter(|_| kind == Kind::Command) {
-                request.headers_mut().insert(DOUBT_HEADER, ((begun - since).as_secs() + 1).into());
+            if let Some(since) = doubted {
+                request.headers_mut().insert(RETRY_AGE, ((begun - since).as_secs() + 1).into());
             }
             let (asked, connection) = self.connection(left.min(self.options.answer_limit));
             let answer = self.attempt(connection, request, kind).await;

@@ -90,6 +90,27 @@ impl<A, E: Env> Remote<A, E> {
         self.post("/cluster/tokens", request, None).await
     }
 
+    /// Ends the suspension of a token, after a restore or a recovery.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn resume_token(&self, name: &str) -> Result<Token, ClientError> {
+        let name: String = form_urlencoded::byte_serialize(name.as_bytes()).collect();
+        self.post(&format!("/cluster/tokens/{name}/resume"), &json!({}), None).await
+    }
+
+    /// The checks that the asked node makes of its callers.
+    #[cfg(feature = "app")]
+    pub(crate) async fn checks(&self) -> Result<crate::http::CheckStatus, ClientError> {
+        self.get("/cluster/checks").await
+    }
+
+    #[cfg(feature = "app")]
+    pub(crate) async fn enforce_checks(&self) -> Result<crate::http::CheckStatus, ClientError> {
+        self.post("/cluster/checks", &json!({}), None).await
+    }
+
     /// Revokes a token.
     ///
     /// # Errors

@@ -181,13 +181,22 @@ impl<E: Env> Connection<E> {
         Ok((open, self.limit.saturating_sub(rt::now::<E>() - begun)))
     }
 
-    /// The parts of the address. Fails if it is malformed, or asks for TLS without certificates.
+    /// The parts of the address. Fails if it is malformed, asks for TLS without certificates, or
+    /// would get a token in plain text by mistake.
     pub(super) fn address(&self) -> Result<Address<'_>, String> {
         let address = Address::parse(&self.addr)?;
-        if address.is_https == Some(true) && self.credentials.transport.mode().is_none() {
-            return Err(format!("{}: https:// needs credentials with TLS", self.addr));
+        let exposes_token =
+            || self.credentials.authorization.is_some() && !self.env.is_loopback(address.authority);
+        match address.is_https {
+            _ if self.credentials.transport.mode().is_some() => Ok(address),
+            Some(true) => Err(format!("{}: https:// needs credentials with TLS", self.addr)),
+            None if exposes_token() => Err(format!(
+                "the token was not sent, because the connection to {0} has no TLS; give the nodes' \
+                 authority, as in YAKT_TLS_CA, or write http://{0}",
+                self.addr
+            )),
+            _ => Ok(address),
         }
-        Ok(address)
     }
 
     async fn connect(&self) -> io::Result<Open> {

@@ -99,6 +99,7 @@ impl<A> Remote<A> {
     /// A client that begins with the nodes at `addrs`, each a `HOST:PORT` of a node's HTTP API.
     /// It may begin with `http://`, and end with the [prefix](crate::http#a-prefix) of the routes.
     /// For TLS, add [credentials](Self::with_credentials). An address with `https://` needs them.
+    /// Without TLS, a token is sent only to loopback, or to an address that begins with `http://`.
     ///
     /// # Panics
     ///
@@ -108,7 +109,7 @@ impl<A> Remote<A> {
     }
 
     /// A client with the variables of the command line: `YAKT_ADDR`, `YAKT_TOKEN` or
-    /// `YAKT_TOKEN_FILE`, `YAKT_TLS_CA`, `YAKT_TLS_CERT` and `YAKT_TLS_KEY`. Without them, it asks
+    /// `YAKT_TOKEN_FILE`, `YAKT_CLUSTER_KEY`, `YAKT_TLS_CA`, `YAKT_TLS_CERT` and `YAKT_TLS_KEY`. Without them, it asks
     /// the first node of `up`.
     ///
     /// # Errors
@@ -131,7 +132,13 @@ impl<A, E: Env> Remote<A, E> {
     pub fn in_env(env: E, addrs: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self::with_pool(
             env,
-            Pool::new(addrs.into_iter().map(|it| without_http(&it.into())).collect()).learning(),
+            Pool::new(
+                addrs
+                    .into_iter()
+                    .map(|it| it.into().trim().trim_end_matches('/').to_owned())
+                    .collect(),
+            )
+            .learning(),
         )
     }
 
@@ -210,11 +217,6 @@ impl<A, E: Env> Remote<A, E> {
         self.options.answer_limit = limit.min(ANSWER_LIMIT);
         self
     }
-}
-
-/// `https://` stays. Without it, a client that lacks certificates would send plain text.
-fn without_http(addr: &str) -> String {
-    addr.trim().trim_start_matches("http://").trim_end_matches('/').to_owned()
 }
 
 impl<A, E: Env> Clone for Remote<A, E> {

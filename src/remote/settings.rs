@@ -6,7 +6,7 @@ use super::address::Address;
 use super::{ClientError, Credentials};
 use crate::access::Secret;
 use crate::env::{TokioEnv, read_text};
-use crate::transport::TlsOptions;
+use crate::transport::{Certificate, TlsOptions, read_pem};
 
 /// The HTTP address of the first node of `yakt up`.
 const DEFAULT_ADDR: &str = "127.0.0.1:5011";
@@ -24,8 +24,10 @@ impl std::str::FromStr for Url {
 
     /// Reads `HOST:PORT`, or a URL as `yakt up` prints it. Both may have a prefix.
     fn from_str(text: &str) -> Result<Self, String> {
-        let Address { is_https, authority, prefix } = Address::parse(text)?;
-        Ok(Self { addr: format!("{authority}{prefix}"), is_https })
+        let address = Address::parse(text)?;
+        // `http://` stays, because it allows a token without TLS.
+        let addr = Address { is_https: address.is_https.filter(|it| !it), ..address }.to_string();
+        Ok(Self { addr, is_https: address.is_https })
     }
 }
 
@@ -35,6 +37,7 @@ pub(crate) struct Settings {
     pub(crate) addr: Vec<Url>,
     pub(crate) token_file: Option<PathBuf>,
     pub(crate) token: Option<String>,
+    pub(crate) cluster_key: Option<PathBuf>,
     pub(crate) tls_ca: Option<PathBuf>,
     pub(crate) tls_cert: Option<PathBuf>,
     pub(crate) tls_key: Option<PathBuf>,
@@ -47,6 +50,8 @@ pub(crate) struct Opened {
     pub(crate) credentials: Credentials,
     /// The file of authorities, if TLS is used.
     pub(crate) ca: Option<PathBuf>,
+    /// The file of the cluster's key, if that is the file of authorities.
+    pub(crate) key: Option<PathBuf>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -68,7 +73,13 @@ pub(crate) fn read_secret_line(path: &Path) -> Result<String, String> {
         .ok_or_else(|| format!("{}: expected one line with a secret", path.display()))
 }
 
-fn variable(name: &str) -> Option<String> {
+/// Whether a client's file also has the nodes' authorities.
+fn has_authorities(path: &Path) -> bool {
+    let all = read_pem(path).ok().and_then(|text| Certificate::all_in(&text).ok());
+    all.is_some_and(|all| all.iter().skip(1).any(|it| it.subject == it.issuer))
+}
+
+pub(crate) fn variable(name: &str) -> Option<String> {
     let value = std::env::var_os(name)?.to_string_lossy().trim().to_owned();
     (!value.is_empty()).then_some(value)
 }
@@ -91,27 +102,47 @@ impl Settings {
         };
         let identity = [path(&self.tls_cert, "YAKT_TLS_CERT"), path(&self.tls_key, "YAKT_TLS_KEY")];
         let identity: Vec<_> = identity.into_iter().flatten().collect();
-        let ca = match (path(&self.tls_ca, "YAKT_TLS_CA"), has_scheme(false)) {
+        let key = self.key();
+        let of_client = || identity.first().filter(|it| has_authorities(it)).cloned();
+        let named = key.clone().or_else(|| path(&self.tls_ca, "YAKT_TLS_CA"));
+        let ca = match (named.or_else(of_client), has_scheme(false)) {
             (_, true) if has_scheme(true) => {
                 return Err(usage("the addresses mix http:// and https://"));
             }
-            (_, true) if self.tls_ca.is_some() => {
-                return Err(usage("--tls-ca needs https://, not http://"));
+            (_, true) if self.tls_ca.is_some() || self.cluster_key.is_some() => {
+                return Err(usage("--cluster-key and --tls-ca need https://, not http://"));
             }
             (None, false) if has_scheme(true) || !identity.is_empty() => {
+                // A missing or damaged file is the more likely cause.
+                if let Some(Err(error)) = identity.first().map(|it| read_pem(it)) {
+                    return Err(SettingsError::Unusable(error.to_string()));
+                }
                 return Err(usage(
-                    "TLS needs the nodes' authority: give --tls-ca FILE, or set YAKT_TLS_CA",
+                    "TLS needs the nodes' authority: give --cluster-key FILE or --tls-ca FILE, or set \
+                     YAKT_CLUSTER_KEY or YAKT_TLS_CA",
                 ));
             }
             (ca, is_plain) => ca.filter(|_| !is_plain),
         };
-        let tls = ca.clone().map(|ca| TlsOptions::from_files(ca, identity, None));
+        let tls = ca.clone().map(|ca| match &key {
+            #[cfg(feature = "authority")]
+            Some(_) if identity.is_empty() => TlsOptions::from_cluster_key(ca),
+            _ => TlsOptions::from_files(ca, identity, None),
+        });
         let credentials =
             Credentials::new(&TokioEnv, self.token()?, tls).map_err(|error| match error {
                 ClientError::InvalidRequest(why) => SettingsError::Unusable(why),
                 other => SettingsError::Unusable(other.to_string()),
             })?;
-        Ok(Opened { addrs: urls.into_iter().map(|url| url.addr).collect(), credentials, ca })
+        let (addrs, key) =
+            (urls.into_iter().map(|url| url.addr).collect(), key.filter(|_| ca.is_some()));
+        Ok(Opened { addrs, credentials, ca, key })
+    }
+
+    /// The file of the cluster's key. The flag `--tls-ca` overrides its variable.
+    fn key(&self) -> Option<PathBuf> {
+        let of_variable = || variable("YAKT_CLUSTER_KEY").filter(|_| self.tls_ca.is_none());
+        self.cluster_key.clone().or_else(|| of_variable().map(PathBuf::from))
     }
 
     fn token(&self) -> Result<Option<Secret>, SettingsError> {
@@ -132,10 +163,10 @@ mod tests {
 
     #[test]
     fn an_address_is_read_as_up_prints_it() {
-        for text in ["a:1", "http://a:1", "https://a:1/", " a:1"] {
+        for text in ["a:1", "https://a:1/", " a:1"] {
             assert_eq!(text.parse::<Url>().unwrap().addr, "a:1");
         }
-        assert_eq!("http://a:1/locks/".parse::<Url>().unwrap().addr, "a:1/locks");
+        assert_eq!("http://a:1/locks/".parse::<Url>().unwrap().addr, "http://a:1/locks");
         for text in ["ftp://a:1", "http://a:1/#/cluster", "http://", ""] {
             assert!(text.parse::<Url>().is_err(), "{text}");
         }

@@ -17,6 +17,14 @@ impl TlsOptions {
     pub(super) fn required(self) -> Self {
         self
     }
+
+    pub(super) fn has_key(&self) -> bool {
+        match self.0 {}
+    }
+
+    pub(crate) fn issuing_for(self, _: String, _: Vec<String>) -> Self {
+        self
+    }
 }
 
 pub(super) type Secured<S> = Rewound<S>;
@@ -72,6 +80,10 @@ impl Tls {
     }
 
     pub(super) fn problems(&self) -> Vec<String> {
+        match self.0 {}
+    }
+
+    pub(super) fn expiries(&self) -> Vec<String> {
         match self.0 {}
     }
 

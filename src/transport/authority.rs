@@ -37,7 +37,7 @@ const ED25519_START: [u8; 16] = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 
 /// The reason why an authority did nothing.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct AuthorityError(String);
+pub struct AuthorityError(pub(super) String);
 
 impl From<rcgen::Error> for AuthorityError {
     fn from(error: rcgen::Error) -> Self {
@@ -145,6 +145,19 @@ impl Authority {
     /// The text of the private key.
     pub fn key(&self) -> Secret {
         Secret::new(self.issuer.key().serialize_pem())
+    }
+
+    pub(super) const fn certificate(&self) -> &Certificate {
+        &self.certificate
+    }
+
+    /// A key of the same kind as this authority's.
+    pub(super) fn matching_key(&self, seed: [u8; 32]) -> Key {
+        if self.issuer.key().is_compatible(&rcgen::PKCS_ED25519) {
+            Key::Seeded(seed)
+        } else {
+            Key::Random
+        }
     }
 
     /// A certificate for `CN=name,OU=unit`, followed by its private key. With `hosts`, it is also

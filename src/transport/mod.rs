@@ -26,6 +26,8 @@ mod absent;
 #[cfg(feature = "authority")]
 pub mod authority;
 mod certificate;
+#[cfg(feature = "authority")]
+pub(crate) mod cluster_key;
 mod rewound;
 #[cfg(feature = "tls")]
 mod tls;
@@ -154,6 +156,16 @@ impl Transport {
         self.0.as_ref().map(|tls| tls.options().required())
     }
 
+    /// Whether the certificates come from a cluster's key.
+    pub(crate) fn has_key(&self) -> bool {
+        self.0.as_ref().is_some_and(|tls| tls.options().has_key())
+    }
+
+    /// The certificates and authorities that expire soon.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        self.0.as_ref().map(|tls| tls.expiries()).unwrap_or_default()
+    }
+
     /// The reason why the certificates could not be loaded, if they never were.
     pub(crate) fn fault(&self) -> Option<String> {
         self.0.as_ref()?.fault()
@@ -194,7 +206,8 @@ impl Transport {
         self.0.as_ref().map_or(Ok(()), |tls| tls.check_host(&host_of(addr)))
     }
 
-    /// Makes the node warn while its certificate lacks the host of `addr`.
+    /// Makes the node warn while its certificate lacks the host of `addr`. With a cluster's key, the
+    /// node issues one that names it.
     pub(crate) fn advertise(&self, addr: &str) {
         if let Some(tls) = &self.0 {
             tls.advertise(host_of(addr));
@@ -272,13 +285,8 @@ impl Transport {
     }
 }
 
-/// Whether other machines can reach a listener whose bound address is `addr`.
-pub(crate) fn is_exposed(addr: &str) -> bool {
-    addr.parse::<std::net::SocketAddr>().is_ok_and(|addr| !addr.ip().to_canonical().is_loopback())
-}
-
 /// The host of `HOST:PORT`, as a certificate names it.
-fn host_of(addr: &str) -> String {
+pub(crate) fn host_of(addr: &str) -> String {
     let host = addr.rsplit_once(':').map_or(addr, |(host, _)| host).trim_matches(['[', ']']);
     host.split('%').next().unwrap_or(host).to_owned()
 }

@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use axum::Json;
 use axum::extract::State;
+use axum::{Json, Router};
 use yakt::env::TokioEnv;
 use yakt::http::Problem;
 use yakt::machine::Version;
@@ -22,17 +22,29 @@ pub(crate) fn start() -> ExitCode {
 }
 
 /// A node with its own `main` and its own route, which supports the formats up to its last argument.
+/// With the variable `NESTED`, its clients sign in, and its own pages lie beside a prefix.
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn own_server() -> ExitCode {
     let args: Vec<_> = std::env::args().collect();
     let mut options = NodeOptions::new(1, &args[1], &args[2], &args[3]);
     options.newest_version = Some(Version::new(args[4].parse().expect("a format"), 1));
+    let is_nested = std::env::var_os("NESTED").is_some();
+    options.authenticates = is_nested;
     let node = Node::<_, Ledger>::new(TokioEnv, options);
     let router = yakt::app::router(node.clone()).merge(yakt::app::event_router(node.clone()));
     let open = async |State(node): State<Node<TokioEnv, Ledger>>| {
         Ok::<_, Problem>(Json(node.propose(&Command::Open, None, REQUEST_DEADLINE).await?))
     };
     let router = router.route("/open", axum::routing::post(open).with_state(node.clone()));
+    let own = || axum::routing::get(async || "a secret");
+    let router = if is_nested {
+        let own = ["/", "/docs", "/healthz"]
+            .into_iter()
+            .fold(Router::new(), |all, it| all.route(it, own()));
+        own.nest("/ledger", router)
+    } else {
+        router
+    };
     std::process::Termination::report(yakt::server::serve(node, &args[2], router).await)
 }
 

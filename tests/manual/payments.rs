@@ -302,6 +302,33 @@ fn in_the_example_only_owners_pay_and_each_has_its_own_keys() {
 }
 
 #[test]
+fn a_writer_finishes_no_effect_and_sees_neither_events_nor_the_error_of_the_handler() {
+    let mut bank = Bank::plan(1, |_| false);
+    std::fs::write(bank.cluster.directory.path().join("token"), ADMIN).unwrap();
+    bank.cluster.flags = &["--auth", "--admin-token-file", "token"];
+    bank.run(1, "");
+    bank.cluster.wait_until_ready(1);
+    let text = bank.expect("tokens create eve --role write --token-file token", true, "yakt_");
+    let eve = text.split_whitespace().find(|word| word.starts_with("yakt_")).unwrap();
+    for command in [json!("Open"), pay(1, 1, 5)] {
+        bank.expect(&format!("propose '{command}' --token-file token"), true, "");
+    }
+    let health =
+        |flag: &str| Some(bank.ask(&format!("health {flag}")).1).filter(|it| it.contains("stuck"));
+    let error = "Service Unavailable";
+    assert!(wait_for("a problem", || health("--token-file token")).contains(error));
+    let hidden = health(&format!("--token {eve}")).unwrap();
+    assert!(!hidden.contains(error), "{hidden}");
+
+    let key = bank.webhook.hits()[0].key.clone();
+    let result = json!({ "Reported": key[..key.len() - 17] });
+    bank.expect(&format!("propose '{result}' --token {eve}"), false, "result of an effect");
+    bank.expect(&format!("events --after 0-0 --token {eve}"), false, "`Events::may_see`");
+    bank.webhook.set(|_| true);
+    assert_eq!(bank.webhook.wait_for(2), key);
+}
+
+#[test]
 fn other_routes_can_give_each_caller_its_own_keys() {
     let own = |name, key| {
         let body = Keyed { request: (), idempotency: IdempotencyKey::new(key, 7).ok() };
@@ -316,13 +343,27 @@ fn other_routes_can_give_each_caller_its_own_keys() {
 
 /// A node with its own `main`, which supports the formats up to `format`.
 fn own_server(format: &str) -> Bank {
+    let mut bank = start_own_server(format, &[]);
+    bank.cluster.wait_until_ready(1);
+    bank
+}
+
+fn start_own_server(format: &str, variables: &[(&str, &str)]) -> Bank {
     let mut bank = Bank::plan(1, |_| true);
     let (node, mut server) = (bank.cluster.node(1), ledger(&bank.cluster.directory));
     server.env("PROGRAM", "payment_server");
     server.args([node.raft.to_string(), node.http.to_string()]).arg(&node.data).arg(format);
-    bank.cluster.run_as_is(1, &mut server);
-    bank.cluster.wait_until_ready(1);
+    bank.cluster.run_as_is(1, server.envs(variables.iter().copied()));
     bank
+}
+
+#[test]
+fn own_routes_beside_a_prefix_do_not_get_the_roles_of_the_library() {
+    let bank = start_own_server("7", &[("NESTED", "1")]);
+    let node = bank.cluster.node(1);
+    wait_for("the node is ready", || (node.status("/ledger/readyz") == 200).then_some(()));
+    assert_eq!(["/", "/docs", "/healthz"].map(|it| node.status(it)), [401; 3]);
+    assert_eq!(["/ledger", "/ledger/healthz"].map(|it| node.status(it)), [200; 2]);
 }
 
 #[test]

@@ -171,7 +171,7 @@ fn a_browser_is_served_only_under_a_known_name() {
     };
     let browser = "user-agent: Mozilla/5.0 (X11; Linux x86_64) Firefox/128.0";
     let origin = format!("origin: http://other.example:{}", addr.port());
-    for header in [browser, &origin, "sec-fetch-site: same-origin"] {
+    for header in [browser, &origin, "sec-fetch-site: same-origin", "user-agent: curl/8.5.0"] {
         for line in ["DELETE /cluster/nodes/2", "GET /cluster", "GET /", "GET /no_such_path"] {
             let problem = ask(line, "other.example", header).expect(403);
             assert_eq!(problem["code"], "unknown_host");
@@ -188,5 +188,4 @@ fn a_browser_is_served_only_under_a_known_name() {
             "unknown_member"
         );
     }
-    ask("GET /cluster", "other.example", "user-agent: curl/8.5.0").expect(200);
 }

@@ -10,6 +10,7 @@
 //! | `templates` | requests with placeholders in the server's fields |
 //! | `input` | other spellings, unknown names, and `validateOnly` |
 //! | `bad_input` | refused requests, and bytes that must not harm a node |
+//! | `retries` | the owners of idempotency keys, late retries, and names that look like UUIDs |
 //! | `large` | answers that a node renders and sends in several pieces |
 //! | `connections` | connections that use up descriptors, slots or memory |
 //! | `limits` | the quota, clean stops under load, host names of browsers |
@@ -37,7 +38,7 @@
 //! | `security` | certificates, tokens, and every route and Kafka request with every role |
 //! | `settings` | flags, variables and files; one command line for all nodes; JSON logs |
 //! | `tools` | the commands of operators, on the cluster of `yakt up --demo` |
-//! | `machines` | networks that drop packets, and wrong clocks; needs root |
+//! | `machines` | networks that drop packets, wrong clocks, and ports beyond loopback; needs root |
 //! | `readme` | the commands of the README |
 //! | `command_line` | `yakt up`, `yakt status`, `yakt bench`, bad flags |
 //!
@@ -96,6 +97,7 @@ mod recovery;
 mod releases;
 mod replacements;
 mod replicas;
+mod retries;
 mod safety;
 mod scratch;
 mod security;

@@ -87,19 +87,6 @@ fn a_removed_node_is_not_started_again() {
     assert!(up.wait().success(), "{}", up.log());
 }
 
-#[test]
-#[ignore = "tier 2"]
-fn a_node_that_serves_http_everywhere_advertises_its_own_host() {
-    let mut cluster = Cluster::plan(yakt(), scratch_dir(), 1);
-    let http = cluster.node(1).http;
-    let mut command = cluster.command(1);
-    command.args(["--http", &format!("0.0.0.0:{}", http.port())]);
-    cluster.run(1, command);
-    cluster.wait_until_ready(1);
-    let view = cluster.node(1).cluster().expect("an answer");
-    assert_eq!(view["nodes"][0]["http"], http.to_string());
-}
-
 /// The bug was: a node panicked when it could not write a log line. If standard error was full, the
 /// node died at its first line. If the pipe was closed, the node ignored SIGTERM, and never called
 /// a restarted follower.

@@ -356,7 +356,7 @@ fn an_operator_hears_of_a_guess_first_and_can_name_the_leader() {
     let careful = json!({ "brokers": [3], "offset": offset, "onlyCompared": true });
     assert_eq!(site.post("/repair_partitions", &careful, 200)["repaired"], 0);
     site.refuses("partitions elect t --unclean --leader 3", "broker 3 is no active replica");
-    site.succeeds("partitions elect t --unclean --leader 2");
+    site.succeeds("partitions elect t --unclean --leader 2 --yes");
     assert_eq!(lists(&site, "t"), json!([[3, 1, 2], [2]]));
     assert!(site.succeeds("history --topic t").contains("broker 2 (no answer)"));
 }

@@ -49,6 +49,27 @@ pub(crate) fn follow(cluster: &mut Cluster, name: &str) -> Vec<String> {
     outputs
 }
 
+/// Like [`follow`], for a block that needs a shell.
+pub(crate) fn follow_script(cluster: &Cluster, name: &str) -> String {
+    script(cluster, &blocks::test(OPERATIONS, name))
+}
+
+/// The output of the shell commands `lines`, which must succeed. They sign in with `cluster.key`.
+pub(crate) fn script(cluster: &Cluster, lines: &str) -> String {
+    let lines = cluster.nodes().iter().fold(lines.to_owned(), |lines, node| {
+        lines.replace(&format!("10.0.0.{}:5011", node.id), &node.http.to_string())
+    });
+    let mut shell = Command::new("sh");
+    shell
+        .arg("-ec")
+        .arg(format!("umask 022; yakt() {{ \"$0\" \"$@\"; }}\n{lines}"))
+        .arg(crate::yakt());
+    shell.env("YAKT_ADDR", cluster.node(1).http.to_string()).env("YAKT_CLUSTER_KEY", "cluster.key");
+    let output = busy_disk::output(shell.current_dir(cluster.directory.path()));
+    assert!(output.status.success(), "{lines}: {}", text(&output));
+    text(&output)
+}
+
 /// The command `yakt` with `args`, in the directory of `cluster`.
 pub(crate) fn yakt(cluster: &Cluster, args: &[&str]) -> Command {
     let mut command = Command::new(crate::yakt());
@@ -83,19 +104,9 @@ pub(crate) fn inspect(cluster: &Cluster, path: &str) -> Value {
 fn every_marked_block_has_a_test() {
     let mut marks = blocks::marks(OPERATIONS);
     marks.retain(|mark| !mark.is_empty());
-    // `tests/kafka/test_manual.py` runs these.
-    let secured = [
-        "certificates",
-        "secured file",
-        "secured node",
-        "sign in",
-        "secured broker",
-        "secured use",
-    ];
-    let tested = secured
-        .into_iter()
-        .chain(["backup", "restore", "recover", "upgrade", "inspect", "history"]);
-    let mut tested: Vec<_> = tested.map(|name| format!("test: {name}")).collect();
+    let tested =
+        "credentials revocation renewal enforce backup restore recover upgrade inspect history";
+    let mut tested: Vec<_> = tested.split(' ').map(|name| format!("test: {name}")).collect();
     tested.sort_unstable();
     marks.sort_unstable();
     assert_eq!(marks, tested);

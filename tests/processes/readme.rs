@@ -2,11 +2,13 @@
 
 use std::process::Command;
 
-use crate::cluster::{Cluster, Process, voters, wait_for};
+use crate::cluster::{Cluster, Process, wait_for};
+use crate::procedure::script;
 use crate::scratch::{Directory, Ports};
+use crate::security::{KEY, wait_for_voters};
 use crate::{blocks, shell};
 
-const README: &str = include_str!("../../README.md");
+pub(crate) const README: &str = include_str!("../../README.md");
 
 /// The first Raft port in the README.
 const FIRST_PORT: u64 = 5010;
@@ -25,6 +27,7 @@ fn every_block_has_a_test_or_a_step_of_ci() {
         "ci: kafka",
         "ci: install",
         "test: operate",
+        "test: manage",
     ];
     assert_eq!(blocks::marks(README), checked);
 }
@@ -52,25 +55,22 @@ fn the_first_cluster_answers_after_the_death_of_its_leader() {
     }
 }
 
+/// On loopback, the first node makes no key. `machines::exposure` follows these lines on five hosts.
 #[test]
 fn an_operator_joins_two_nodes_and_removes_the_first() {
     let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 2);
-    let mut printed = Vec::new();
-    for line in lines("operate", &cluster.ports) {
-        let (mut yakt, args) = (Command::new(crate::yakt()), line.after("yakt"));
-        yakt.args(args).current_dir(cluster.directory.path());
-        if args[0] == "node" {
-            cluster.run(args[2].parse().expect("an id"), yakt);
-            continue;
-        }
-        cluster.wait_until_whole();
-        let output = yakt.output().expect("the program");
-        assert!(output.status.success(), "{args:?}: {output:?}");
-        printed.push(String::from_utf8(output.stdout).expect("text"));
+    let [first, copy, second] = &lines("operate", &cluster.ports)[..] else {
+        panic!("three lines")
+    };
+    script(&cluster, &format!("yakt key create {0}; cp {0} .", copy.after("scp")[0]));
+    for (id, line) in [(1, first), (2, second)] {
+        let mut yakt = Command::new(crate::yakt());
+        yakt.args(line.after("yakt")).current_dir(cluster.directory.path());
+        cluster.run(id, yakt);
     }
-    let [status, topics, _] = &printed[..] else { panic!("{printed:?}") };
-    assert!(cluster.nodes().iter().all(|node| status.contains(&node.http.to_string())), "{status}");
-    assert!(topics.contains("UUID"), "{topics}");
+    wait_for_voters(&cluster, &KEY, 2);
+    let said = script(&cluster, &blocks::test(README, "manage"));
+    assert!(cluster.nodes().iter().all(|node| said.contains(&node.http.to_string())), "{said}");
+    assert!(said.contains("UUID"), "{said}");
     assert_eq!(cluster.wait(1).code(), Some(3), "a removed node exits with 3");
-    assert_eq!(voters(&cluster.node(2).cluster().expect("an answer")), [2]);
 }

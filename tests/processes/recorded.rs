@@ -282,14 +282,15 @@ fn a_broker_fetches_the_bytes_that_the_release_served() {
 #[test]
 fn a_backup_and_a_restored_directory_keep_their_topics_and_tokens() {
     for mut recording in recordings("http").chain(recordings("kafka")) {
-        succeeds(&recording.cluster, &["restore", "backup", "--data", "today"]);
+        succeeds(&recording.cluster, &["restore", "backup", "--data", "today", "--keep-tokens"]);
+        succeeds(&recording.cluster, &["restore", "backup", "--data", "wary"]);
         let (tokens, reads) =
             (recording.entries("tokens").clone(), recording.entries("reads").clone());
         let cluster = &mut recording.cluster;
         let (data, addr) = (cluster.node(1).data.clone(), cluster.node(1).http);
         let admin = cluster.directory.path().join("admin.token");
         fs::write(&admin, succeeds(cluster, &["tokens", "random"])).expect("a file");
-        for name in ["today", "restored"] {
+        for name in ["today", "restored", "wary"] {
             fs::remove_dir_all(&data).expect("a directory");
             fs::rename(cluster.directory.path().join(name), &data).expect(name);
             let mut command = cluster.command(1);
@@ -306,7 +307,7 @@ fn a_backup_and_a_restored_directory_keep_their_topics_and_tokens() {
                         .header("authorization", &format!("Bearer {secret}"))
                         .ask(addr)
                 };
-                if role.is_null() {
+                if role.is_null() || name == "wary" {
                     get("/get_topics").expect(401);
                     continue;
                 }

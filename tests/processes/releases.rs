@@ -16,7 +16,7 @@ use crate::recorded::{Recording, assert_floor};
 use crate::writers::{self, Writers};
 
 const HOLD: (&str, &str) = ("YAKT_NODE_HOLD_VERSION", "4");
-const SOON: (&str, &str) = ("YAKT_NODE_UPGRADE_AFTER", "1s");
+pub(crate) const SOON: (&str, &str) = ("YAKT_NODE_UPGRADE_AFTER", "1s");
 
 /// A program, and its environment variables.
 type Program<'a> = (&'a Path, &'a [(&'a str, &'a str)]);
@@ -157,14 +157,14 @@ fn a_directory_of_format_4_opens_whole_and_passes_its_data_to_a_new_member() {
     let outputs = follow(&mut cluster, "upgrade");
     assert!(
         outputs[0].contains("active: format 6 and machine version 4")
-            && outputs[1].contains("now has format 6 and machine version 5"),
+            && outputs[1].contains("now has format 7 and machine version 5"),
         "{outputs:?}"
     );
-    assert!(follow(&mut cluster, "upgrade")[1].contains("already has format 6"));
+    assert!(follow(&mut cluster, "upgrade")[1].contains("already has format 7"));
 }
 
 /// The release from which a cluster upgrades node by node.
-fn last_release() -> Release {
+pub(crate) fn last_release() -> Release {
     releases().last().expect("a release")
 }
 

@@ -93,7 +93,8 @@ fn the_outage_of_the_manual_is_found_and_repaired() {
     operator.expect(true, &format!("partitions move logs {number} --to 1"), "moves");
     operator.expect(true, "partitions moves", &format!("logs {number} 1,3"));
     operator.expect(true, "partitions elect --all --unclean --dry-run", "broker 1 would lead");
-    operator.expect(true, "partitions elect logs --unclean", "broker 1 leads");
+    operator.expect(false, "partitions elect --all --unclean", "confirm it with --yes");
+    operator.expect(true, "partitions elect logs --unclean --yes", "broker 1 leads");
     operator.expect(true, "partitions elect logs --unclean", "no election is needed");
     operator.expect(true, "brokers drain 3", "broker 3 is empty");
     operator.expect(true, "brokers describe 3", "replicas: 0,");

@@ -58,7 +58,7 @@ fn the_leader_activates_a_version_when_the_last_hold_ends() {
     restart(&mut cluster, 3, &[SOON]);
     wait_for("version 5", || (view(&cluster)["activeVersion"]["machine"] == 5).then_some(()));
     let history = Request::get("/get_history?action=upgrade").ask(cluster.node(2).http).expect(200);
-    let change = json!([{"field": "machine", "before": "4", "after": "5"}]);
+    let change = json!([{"field": "format", "before": "6", "after": "7"}, {"field": "machine", "before": "4", "after": "5"}]);
     assert_eq!(history["entries"][0]["changes"], change);
     assert!(!succeeds(&cluster, &["health", &addr]).contains("upgrade"));
 
@@ -78,7 +78,7 @@ fn the_upgrade_is_due_in_ten_minutes_and_waits_for_a_dead_member() {
     refuses(&cluster, &["health", &cluster.node(1).http.to_string()], silent);
 
     restart(&mut cluster, 3, &[]);
-    until_it_says(&cluster, "status", "next: format 6 and machine version 5, due in ");
+    until_it_says(&cluster, "status", "next: format 7 and machine version 5, due in ");
     let due = view(&cluster)["upgrade"]["dueInSeconds"].as_u64();
     assert!(due.is_some_and(|seconds| (300..=600).contains(&seconds)), "{due:?}");
     assert!(succeeds(&cluster, &["upgrade", &cluster.node(2).http.to_string()]).contains('5'));

@@ -118,6 +118,10 @@ impl Env for SimEnv {
         }
     }
 
+    fn is_loopback(&self, _: &str) -> bool {
+        !self.interface.has_strangers()
+    }
+
     fn disk_space(&self, _: &Path) -> Option<DiskSpace> {
         Some(self.disk.space())
     }

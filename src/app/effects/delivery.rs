@@ -152,8 +152,8 @@ impl<E: Env, A: Effects> Courier<'_, E, A> {
     }
 
     /// Describes the oldest effect, if it is stuck. An effect that has outlasted an outage first
-    /// gets its chance.
-    fn stuck(&self) -> Option<String> {
+    /// gets its chance. Also returns the last error alone.
+    fn stuck(&self) -> Option<(String, String)> {
         let state = self.node.image()?;
         let (id, effect) = state.outbox().iter().next()?;
         let age = state.clock.reading(rt::now::<E>()).saturating_since(id.stamp());
@@ -161,16 +161,17 @@ impl<E: Env, A: Effects> Courier<'_, E, A> {
         if age < A::STUCK_AFTER || (failure.is_none() && self.elapsed() < A::STUCK_AFTER) {
             return None;
         }
-        let cause = match failure {
+        let cause = match &failure {
             Some((count, reason)) => format!("attempt {count} of this leader failed: {reason}"),
             None => "it waits or runs; the handler may be too slow".to_owned(),
         };
-        Some(format!(
+        let problem = format!(
             "the effect {} is stuck for {} s, as the oldest of {}; {cause}",
             id.key(effect),
             age.as_secs(),
             state.outbox().len()
-        ))
+        );
+        Some((problem, failure.map(|(_, reason)| reason).unwrap_or_default()))
     }
 }
 

@@ -97,7 +97,7 @@ pub trait Effects: App {
     fn outbox(&self) -> &Outbox<Self::Effect>;
 
     /// The command that records `reply`. It must [`finish`](Outbox::finish) the effect, and change
-    /// nothing if it comes again. Keep clients from sending it.
+    /// nothing if it comes again. `/propose` takes it only from admins.
     fn result(id: EffectId, reply: Self::Reply) -> Self::Command;
 }
 

@@ -8,6 +8,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use crate::app::parts::{list, pair_as_text};
+use crate::app::trace::Trace;
 use crate::machine::{Timestamp, lasting_hash};
 
 /// Whether this process has added an effect. Only the command line reads it: its generic code has no
@@ -19,7 +20,11 @@ pub(crate) static IS_USED: AtomicBool = AtomicBool::new(false);
 #[schema(value_type = String, examples("1798000000000000-7"))]
 pub struct EffectId(u64, u64);
 
-pair_as_text!(EffectId, "is not the id of an effect, such as 1798000000000000-7");
+pair_as_text!(
+    EffectId,
+    "is not the id of an effect, such as 1798000000000000-7",
+    Trace::IdRead.leave()
+);
 
 impl EffectId {
     /// The cluster time at which the effect was added.
@@ -104,12 +109,13 @@ impl<T: Clone> Outbox<T> {
     /// before, or it was cancelled. Ignore such a result.
     #[must_use = "a result can come twice; use it only if the effect was still pending"]
     pub fn finish(&mut self, id: EffectId) -> Option<T> {
+        Trace::Finished.leave();
         self.pending.remove(&id).map(Arc::unwrap_or_clone)
     }
 
     /// Removes an effect without a result. It may have run already, or may be running.
     pub fn cancel(&mut self, id: EffectId) -> Option<T> {
-        let effect = self.finish(id)?;
+        let effect = self.pending.remove(&id).map(Arc::unwrap_or_clone)?;
         self.cancelled = self.cancelled.saturating_add(1);
         Some(effect)
     }

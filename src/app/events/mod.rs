@@ -11,9 +11,10 @@ use serde::de::DeserializeOwned;
 
 use super::App;
 use super::protocol::EVENTS;
+use super::trace::Trace;
 use crate::access::Need;
 use crate::env::Env;
-use crate::http::access::declare;
+use crate::http::access::declare_built_in;
 use crate::http::{protect_library, with_method_fallback};
 use crate::machine::CallerId;
 use crate::node::Node;
@@ -67,17 +68,33 @@ pub trait Events: App {
     fn events(&self) -> &EventLog<Self::Event>;
 
     /// Whether `caller` gets `event`. The other events are left out of its stream.
+    ///
+    /// An event may contain what [`query_as`](App::query_as) hides. So a service that reads its
+    /// callers must implement this, or raise [`EVENTS_NEED`](Self::EVENTS_NEED). Otherwise only
+    /// admins get events, and other streams end with 403.
     fn may_see(caller: &CallerId<Self>, event: &Self::Event) -> bool {
-        let _ = (caller, event);
-        true
+        let _ = event;
+        let is_undecided =
+            Self::CALLER_SINCE.is_some() && matches!(Self::EVENTS_NEED, Need::Nothing | Need::Read);
+        let is_hidden = is_undecided && !caller.is_admin();
+        if is_hidden {
+            Trace::HiddenByDefault.leave();
+        }
+        !is_hidden
     }
+}
+
+/// The result of [`Events::may_see`]. `None` if the service has no rule for `caller`.
+pub fn is_shown<A: Events>(caller: &CallerId<A>, event: &A::Event) -> Option<bool> {
+    let (is_shown, lacks_rule) = Trace::HiddenByDefault.is_left_by(|| A::may_see(caller, event));
+    (!lacks_rule).then_some(is_shown)
 }
 
 /// The route `GET /events`. Only a program with its own `main` needs this. Merge it into the
 /// [`router`](super::router).
 pub fn event_router<E: Env, A: Events>(node: Node<E, A>) -> Router {
     let need = if A::EVENTS_NEED == Need::Nothing { Need::Read } else { A::EVENTS_NEED };
-    declare(&node, Method::GET, EVENTS, need);
+    declare_built_in(&node, Method::GET, EVENTS, need);
     let routes = Router::new().route(EVENTS, get(stream::events::<E, A>));
     protect_library(node, with_method_fallback(routes))
 }

@@ -31,6 +31,9 @@ use crate::node::{Consistency, Node, REQUEST_DEADLINE};
 const PIECE_EVENTS_MAX: usize = 256;
 const PIECE_BYTES_MAX: usize = 64 << 10;
 
+const NO_RULE: &str = "only admins get events, because the service reads its callers, but does not \
+                       implement `Events::may_see`";
+
 #[derive(Deserialize)]
 struct Options {
     #[serde(default)]
@@ -128,7 +131,9 @@ impl<E: Env, A: Events> Feed<E, A> {
         let events = state.events().after(self.sent).map_err(|gap| self.refusal(gap, state))?;
         let (mut text, mut is_hidden) = (String::new(), false);
         for (position, event) in events.take(PIECE_EVENTS_MAX) {
-            is_hidden = !unless_panic(|| A::may_see(&self.caller, event))?;
+            let is_shown = unless_panic(|| super::is_shown(&self.caller, event))?;
+            // A client must not take a service without a rule for one without events.
+            is_hidden = !is_shown.ok_or_else(|| Problem::new(Code::FORBIDDEN, NO_RULE))?;
             if !is_hidden {
                 let json = unless_panic(|| exact::write(event, self.is_exact))?;
                 let json = json.map_err(|reason| {

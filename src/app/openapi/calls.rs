@@ -5,10 +5,11 @@
 
 use crate::access::Need;
 use crate::app::protocol::{
-    DOUBT_HEADER, EVENTS, FOLLOW, OTHER_HISTORY, PROPOSE, QUERY, TOO_OLD, VERSION_HEADER,
+    EVENTS, FOLLOW, OTHER_HISTORY, PROPOSE, QUERY, TOO_OLD, VERSION_HEADER,
 };
 use crate::http::Code;
 use crate::http::description::BODY;
+use crate::http::idempotency::RETRY_AGE;
 
 pub(super) const DOCUMENT: &str = "/openapi.json";
 pub(super) const PAGE: &str = "/docs";
@@ -62,7 +63,7 @@ pub(super) const RULES: &str = "\
     - Errors are problem details (RFC 9457) with a stable `code`.\n\
     - An unknown field is refused if it resembles a known one. Any other is ignored, and named in a \
     `Warning` header.\n\
-    - With `--auth`, a request needs `Authorization: Bearer TOKEN` or a client certificate. Each \
+    - In a secured cluster, a request needs `Authorization: Bearer TOKEN` or a client certificate. Each \
     endpoint names the roles that may call it, besides `admin`.";
 
 const SIGN_IN: &[Code] =
@@ -120,7 +121,7 @@ pub(super) const CALLS: &[Call] = &[
                               older program refuses the command.",
             },
             Parameter {
-                name: DOUBT_HEADER,
+                name: RETRY_AGE,
                 place: "header",
                 schema: NUMBER,
                 description: "In a retry: the seconds since the first attempt. The node answers 504 \

@@ -20,7 +20,7 @@ use super::App;
 use super::protocol::EVENTS;
 use crate::access::Need;
 use crate::env::Env;
-use crate::http::access::{declarations, declare};
+use crate::http::access::{declarations, declare_built_in};
 use crate::http::description::{add_roles, responses, text};
 use crate::http::{Code, cluster_description, docs, protect_library, with_method_fallback};
 use crate::node::Node;
@@ -54,7 +54,7 @@ where
     A: App<Command: ToSchema, Output: ToSchema, Query: ToSchema, Answer: ToSchema>,
 {
     for path in [DOCUMENT, PAGE] {
-        declare(&node, Method::GET, path, Need::Nothing);
+        declare_built_in(&node, Method::GET, path, Need::Nothing);
     }
     // The service may declare further roles before the first request.
     let described = node.erased();
@@ -163,7 +163,7 @@ fn library_part(cluster: &OpenApi, calls: &[(&Call, Need)]) -> Value {
     let token = json!({
         "type": "http",
         "scheme": "bearer",
-        "description": "A node with `--auth` needs a token, or a client certificate.",
+        "description": "A secured node needs a token, or a client certificate.",
     });
     let mut document = json!({
         "tags": [{ "name": SERVICE, "description": "Commands and queries." }],

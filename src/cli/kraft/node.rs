@@ -53,6 +53,9 @@ impl Extension for Yakt {
         let Some(bind) = &flags.kafka else { return Ok(None) };
         let advertised = flags.kafka_advertise.clone().unwrap_or_else(|| bind.advertised(host));
         let kafka = flags.kafka_flags.options(advertised.to_string(), &flags.kafka_security)?;
+        if options.tls.is_none() {
+            flags.kafka_security.check_without_tls(&kafka).map_err(ConfigError::Usage)?;
+        }
         // A member must start, also after an upgrade. `yakt health` then names the lines.
         if !kafka.malformed.is_empty() && !owner::is_claimed(&options.data) {
             return Err(
@@ -64,6 +67,10 @@ impl Extension for Yakt {
             security.transport(&TokioEnv, &of_node, &kafka.addr).map_err(ConfigError::Usage)?;
         }
         Ok(Some((bind.to_string(), kafka)))
+    }
+
+    fn bound(listener: &Self::Listener) -> Option<&str> {
+        listener.as_ref().map(|(bind, _)| bind.as_str())
     }
 
     fn connections(listener: &mut Self::Listener) -> Option<&mut usize> {
@@ -86,10 +93,14 @@ impl Extension for Yakt {
         for text in kafka.malformed_lines().chain(kafka.warnings.clone()) {
             print::notice(format_args!("warning: {}\n", print::line(&text)));
         }
+        // With TLS, the cluster decides about the authorizer.
+        let has_tls = settings.iter().any(|it| it.key == "tls-mode" && !it.values.is_empty());
         let properties = settings.iter().find(|it| it.key == "kafka-properties");
         let properties = properties.and_then(|it| Some(Source::File(it.values.first()?.into())));
         for setting in settings.iter_mut().filter(|it| it.values.is_empty()) {
-            let value = effective(&kafka, &setting.key);
+            let value = effective(&kafka, &setting.key).filter(|_| {
+                setting.key != "kafka-authorizer" || kafka.authorizes.is_some() || !has_tls
+            });
             if let Some(file) = &properties
                 && value != effective(&KafkaOptions::new(""), &setting.key)
             {

@@ -143,6 +143,7 @@ fn inspect_folder(args: &Args<Flags>) -> Result<(), Failure> {
 }
 
 fn print_records(state: &State) -> Result<(), Failure> {
+    crate::cli::files::conceal_output()?;
     match write_records(state) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             Err(format!("cannot write to standard output: {error}").into())

@@ -35,6 +35,7 @@ impl DumpFlags {
     }
 
     pub(in crate::cli) async fn run<S: Extension>(&self, path: &Path) -> Result<(), Failure> {
+        crate::cli::files::conceal_output()?;
         let json = Json { is_one_line: self.log, secrets: S::SECRETS };
         let until = self.until.unwrap_or(u64::MAX);
         if self.log {

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::{Failure, Service, table};
 use crate::env::TokioEnv;
+use crate::machine::{Machine, Replicated, Version};
 use crate::machine::{Proposal, Timestamp};
 use crate::program_name::PROGRAM;
 use crate::raft::Incompatible;
@@ -170,5 +171,31 @@ mod tests {
         assert_eq!(of(4_107_542_400), "2100-03-01 00:00:00 UTC");
         assert_eq!(of(1_798_761_599), "2026-12-31 23:59:59 UTC");
         assert!(date(Timestamp::from_micros(u64::MAX)).starts_with("9999-12-"));
+    }
+}
+
+/// The choice about the tokens in restored data.
+#[derive(clap::Args)]
+pub(super) struct TokenFlags {
+    /// Let the tokens work, although the data may lack a revocation
+    #[arg(long)]
+    pub(super) keep_tokens: bool,
+}
+
+impl TokenFlags {
+    /// Tells the operator what becomes of the tokens in `state`.
+    pub(super) fn advice<M: Machine>(&self, state: &Replicated<M>) -> Option<String> {
+        let count = state.tokens().unrevoked().count();
+        let fate = if state.active_version().format >= Version::FORMAT_SECURED {
+            format!("suspended. `{PROGRAM} tokens resume NAME` lets one work again")
+        } else {
+            "revoked when the node starts, as data before format 7 knows no suspension; --keep-tokens avoids that".to_owned()
+        };
+        (count > 0 && !self.keep_tokens).then(|| {
+            format!(
+                "The data may lack a revocation, so its tokens ({count}) are {fate}. Sign in with the cluster's \
+                 key, an admin's certificate, or the token of the node's --admin-token-file."
+            )
+        })
     }
 }

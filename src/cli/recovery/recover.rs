@@ -42,6 +42,8 @@ pub(crate) struct Args {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
+    tokens: super::TokenFlags,
+    #[command(flatten)]
     remote: remote::Flags,
 }
 
@@ -76,6 +78,7 @@ pub(in crate::cli) async fn run<S: Extension>(args: Args) -> Result<(), Failure>
     let (dir, survivor) = survivors.swap_remove(0);
     let state = runnable(dir, survivor.state::<S::Machine>())?;
     print::result(describe(survivor.summary()))?;
+    state.iter().filter_map(|it| args.tokens.advice(it)).try_for_each(print::result)?;
     let unseen: Vec<_> =
         survivor.summary().members.iter().filter(|member| !seen.contains(&member.id)).collect();
     print::result(losses(&survivor, &unseen))?;
@@ -95,6 +98,7 @@ pub(in crate::cli) async fn run<S: Extension>(args: Args) -> Result<(), Failure>
         return Err(format!("nothing was changed; give --yes to {question}").into());
     }
     let node = survivor.node();
+    let survivor = if args.tokens.keep_tokens { survivor.keeping_tokens() } else { survivor };
     survivor.recover(&TokioEnv).await.map_err(|error| explain(dir, error))?;
     print::result(format_args!(
         "Node {node} is now the only voter of a new cluster. Start it as before.\n\
@@ -151,7 +155,7 @@ async fn running(
             }
             Err(error @ (ClientError::Refused { .. } | ClientError::Untrusted(_))) => {
                 return Err(format!(
-                    "nothing was changed, because node {id} may still run: {error}. Give the cluster's --tls-ca and a token, or --force"
+                    "nothing was changed, because node {id} may still run: {error}. Give --cluster-key, or --tls-ca and a token, or --force"
                 ).into());
             }
             Err(error @ ClientError::Invalid(_)) => {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::{Extension, about, date, explain, named, read_backup, runnable};
+use super::{Extension, TokenFlags, about, date, explain, named, read_backup, runnable};
 use crate::cli::{Failure, owner, print};
 use crate::env::TokioEnv;
 use crate::program_name::PROGRAM;
@@ -23,10 +23,12 @@ pub(crate) struct Args {
     /// Its data directory, which must be new or empty [default: yakt-data/node-ID]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
+    #[command(flatten)]
+    tokens: TokenFlags,
 }
 
 pub(in crate::cli) async fn run<S: Extension>(
-    Args { file, id, data }: Args,
+    Args { file, id, data, tokens }: Args,
 ) -> Result<(), Failure> {
     if file.is_dir() {
         let hint = format!(
@@ -37,6 +39,7 @@ pub(in crate::cli) async fn run<S: Extension>(
         return Err(about(&file, hint));
     }
     let backup = read_backup(&file)?;
+    let backup = if tokens.keep_tokens { backup.keeping_tokens() } else { backup };
     let state = runnable(named(&file, "standard input"), backup.state::<S::Machine>())?;
     let data = data.unwrap_or_else(|| PathBuf::from(format!("yakt-data/node-{id}")));
     backup.restore(&TokioEnv, &data, id).await.map_err(|error| explain(&data, error))?;
@@ -53,6 +56,13 @@ pub(in crate::cli) async fn run<S: Extension>(
              Then start the other nodes with empty directories and `-e {id}/HOST:PORT`. Do not restore them.",
                 print::word(&data.to_string())
             ))?;
+            if backup.is_secured() {
+                print::result(format_args!(
+                    "The cluster was secured, so the nodes need --cluster-key or --tls-cert. `{PROGRAM} key \
+                     create FILE` makes a new key."
+                ))?;
+            }
+            tokens.advice(&state).map_or(Ok(()), print::result)?;
             S::advice(&state).map_or(Ok(()), print::result)
         }
         Err(reason) => print::result(format_args!(

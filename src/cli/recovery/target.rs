@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use super::STANDARD_STREAM;
-use crate::cli::files::{PRIVATE, save_checked};
+use crate::cli::files::{PRIVATE, conceal, save_checked};
 use crate::codec::Encoded;
 
 /// A written file is read in pieces of this many bytes.
@@ -60,6 +60,7 @@ impl Target {
                 "a backup is not written to a terminal; use a pipe or a file",
             ));
         }
+        conceal(&stream)?;
         Ok(Self::Stream(stream))
     }
 

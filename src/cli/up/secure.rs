@@ -20,7 +20,7 @@ pub(crate) struct Secrets(Folder);
 impl Secrets {
     /// Creates the files that are missing.
     pub(super) fn prepare(data: &Path, nodes: u16) -> Result<Self, Failure> {
-        let secrets = Self(Folder(std::path::absolute(data.join("tls"))?));
+        let secrets = Self(Folder(std::path::absolute(data.join("tls"))?, None));
         let folder = &secrets.0;
         if !folder.pem("ca").exists() {
             folder.create(AUTHORITY_DAYS)?;

@@ -14,17 +14,18 @@ use futures_util::future::{BoxFuture, Either};
 use tower::{Layer, Service};
 
 use super::audit::Entry;
-use super::principal::{Principal, bearer};
+use super::principal::{Principal, signed_in};
 use super::revocable;
 use super::routes::Routes;
 use super::scope::Scope;
 use crate::access::Need;
-use crate::audit::{Via, Visit};
+use crate::audit::{ANONYMOUS, Via, Visit};
 use crate::env::{Env, rt};
-use crate::http::problem::Refusal;
+use crate::http::problem::{Problem, Refusal};
 use crate::http::{events, metrics, origin};
 use crate::node::AnyNode;
 use crate::node::attribution::as_caller;
+use crate::node::protection::SignIn;
 use crate::node::warrant::Warrant;
 use crate::transport::Caller;
 
@@ -72,7 +73,7 @@ impl<E: Env> Gate<E> {
         let prefix = request.uri().path().strip_suffix('/').filter(|it| !it.is_empty())?;
         let is_meant = route == UNMATCHED
             && scope.path(request) == "/"
-            && routes.need(request.method(), "/") == Some(Need::Nothing);
+            && routes.need(request.method(), "/", true) == Some(Need::Nothing);
         is_meant.then(|| Redirect::temporary(prefix).into_response())
     }
 
@@ -80,11 +81,15 @@ impl<E: Env> Gate<E> {
         let ((node, routes, _), begun) = (&*self.0, rt::now::<E>());
         let (method, matched) = (request.method().clone(), request.extensions().get().cloned());
         let route = self.route(&request, matched.as_ref());
+        let sign_in = node.sign_in();
+        if sign_in == SignIn::Rehearsed {
+            self.rehearse(&request, route);
+        }
         let answer = if let Some(redirect) = self.to_console(&request, route) {
             redirect
-        } else if node.options().authenticates {
+        } else if matches!(sign_in, SignIn::Required | SignIn::Undecided) {
             // Its state is large, and every request would move it.
-            Box::pin(self.guard(inner, request, route)).await
+            Box::pin(self.guard(inner, request, route, sign_in)).await
         } else if method == Method::GET {
             self.answer(inner, request, Principal::UNCHECKED).await
         } else {
@@ -128,10 +133,43 @@ impl<E: Env> Gate<E> {
         answer
     }
 
+    /// `None` if nothing is declared for the `route` of `request`.
+    fn need(&self, request: &Request, route: &str) -> Option<Need> {
+        let (_, routes, scope) = &*self.0;
+        routes.need(request.method(), route, scope.may_be_built_in(request))
+    }
+
+    /// Notes the caller of `request`, if a node with authentication would refuse it. The request must
+    /// not wait for that, so only this node's own state counts.
+    fn rehearse(&self, request: &Request, route: &str) {
+        let (node, need) = (&self.0.0, self.need(request, route).unwrap_or(Need::Admin));
+        if need == Need::Nothing || route == UNMATCHED || request.method() == Method::OPTIONS {
+            return;
+        }
+        let caller = request.extensions().get::<Caller>();
+        let signed = Principal::by_own_state(node, request.headers(), caller);
+        let name = signed.as_ref().map_or(ANONYMOUS, Principal::name).to_owned();
+        if let Err(problem) = signed.and_then(|it| it.require(need)) {
+            let reason = format!("{route}: {}", problem.detail());
+            node.protection().rehearsal.note(
+                "http",
+                &name,
+                caller.map_or("unknown", Caller::address),
+                reason,
+            );
+        }
+    }
+
     /// Answers a request of a node with authentication.
-    async fn guard(&self, inner: Route, request: Request, route: &str) -> Response {
+    async fn guard(
+        &self,
+        inner: Route,
+        request: Request,
+        route: &str,
+        sign_in: SignIn,
+    ) -> Response {
         let (node, routes, _) = &*self.0;
-        let declared = routes.need(request.method(), route);
+        let declared = self.need(&request, route);
         if declared == Some(Need::Nothing) {
             return self.answer(inner, request, Principal::anonymous()).await;
         }
@@ -141,18 +179,19 @@ impl<E: Env> Gate<E> {
         let (method, uri) = (request.method().clone(), request.uri().clone());
         let caller = request.extensions().get::<Caller>().cloned();
         let is_read = routes.is_read(&method, route);
-        let signed = match bearer(request.headers()) {
-            Ok(token) => {
-                Principal::of(node, routes.admin_token, token, caller.clone(), !is_read).await
-            }
-            Err(problem) => Err(problem),
-        };
+        let (head, body) = request.into_parts();
+        let signed = signed_in(node, &head.headers, caller.clone(), !is_read).await;
+        let (request, need) = (Request::from_parts(head, body), declared.unwrap_or(Need::Admin));
+        // The cluster may turn out to need no credentials, and a client does not retry a refusal.
+        if sign_in == SignIn::Undecided && !signed.as_ref().is_ok_and(|it| it.role().meets(need)) {
+            return Problem::starting().into_response();
+        }
         let address = caller.as_ref().map_or("unknown", Caller::address);
         let name = signed.as_ref().map_or("unknown", Principal::name);
         let visit = Visit::new(Via::Http, name, address);
         let answer = match &signed {
             Err(problem) => problem.clone().into_response(),
-            Ok(principal) => match principal.require(declared.unwrap_or(Need::Admin)) {
+            Ok(principal) => match principal.require(need) {
                 Ok(()) => {
                     visit.cover(self.answer_while_valid(inner, request, principal, is_read)).await
                 }

@@ -1,6 +1,7 @@
 //! Authentication, roles and the audit log of the HTTP API.
 //!
-//! With [`NodeOptions::authenticates`](crate::node::NodeOptions::authenticates), a request needs
+//! With [`NodeOptions::authenticates`](crate::node::NodeOptions::authenticates), and in a cluster
+//! that was founded with TLS, a request needs
 //! `Authorization: Bearer TOKEN`, or a certificate whose unit names a role. A token counts first.
 //! A route needs `admin`, unless the service [declares](declare) otherwise:
 //!
@@ -42,8 +43,9 @@ mod scope;
 
 pub(crate) use self::gate::Gate;
 pub use self::principal::Principal;
+pub(super) use self::principal::signed_in;
 pub(super) use self::routes::BUILT_IN;
-use self::routes::Routes;
+use self::routes::{Declarer, Routes};
 pub(crate) use self::scope::Scope;
 
 /// Lets the roles that meet `need` call a route of `node`. `path` is the route's whole pattern, such
@@ -52,7 +54,18 @@ pub(crate) use self::scope::Scope;
 /// If the library's routes have a [prefix](super#a-prefix), the declaration also holds for `path`
 /// under that prefix.
 pub fn declare<E: Env, M: Machine>(node: &Node<E, M>, method: Method, path: &str, need: Need) {
-    Routes::of(&node.erased()).declare(method, path, need);
+    Routes::of(&node.erased()).declare(method, path, need, Declarer::Service);
+}
+
+/// Like [`declare`], for a route of the library. It does not hold for a service's own route with the
+/// same path.
+pub(crate) fn declare_built_in<E: Env, M: Machine>(
+    node: &Node<E, M>,
+    method: Method,
+    path: &str,
+    need: Need,
+) {
+    Routes::of(&node.erased()).declare(method, path, need, Declarer::Library);
 }
 
 /// All declarations of `node`, with those of the library.

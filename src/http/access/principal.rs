@@ -7,7 +7,9 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 
+use super::routes::Routes;
 use crate::access::{AccessRole, Need};
+use crate::audit::ANONYMOUS;
 use crate::env::Env;
 use crate::http::code::Code;
 use crate::http::problem::Problem;
@@ -38,7 +40,7 @@ impl Principal {
 
     /// The caller of an open route.
     pub(super) fn anonymous() -> Self {
-        Self::new("anonymous".to_owned(), AccessRole::Read, None, None)
+        Self::new(ANONYMOUS.to_owned(), AccessRole::Read, None, None)
     }
 
     fn new(name: String, role: AccessRole, token: Option<Digest>, caller: Option<Caller>) -> Self {
@@ -48,12 +50,16 @@ impl Principal {
     /// The name of its token, or the subject of its certificate. `anonymous` without
     /// authentication, and on an open route.
     pub fn name(&self) -> &str {
-        self.0.as_ref().map_or("anonymous", |signed| &signed.name)
+        self.0.as_ref().map_or(ANONYMOUS, |signed| &signed.name)
     }
 
     /// Its role. Without authentication, every caller is an admin. An open route sees `read`.
     pub fn role(&self) -> AccessRole {
         self.0.as_ref().map_or(AccessRole::Admin, |signed| signed.role)
+    }
+
+    pub(crate) fn is_admin(&self) -> bool {
+        self.role() == AccessRole::Admin
     }
 
     /// The caller as a machine sees it.
@@ -81,21 +87,27 @@ impl Principal {
         Err(self.forbidden(format_args!("do this; it needs the role {need}")))
     }
 
-    /// Checks the credentials of a request.
-    pub(super) async fn of<E: Env>(
+    /// Checks the credentials of a request by the state that `node` has now.
+    pub(super) fn by_own_state<E: Env>(
         node: &AnyNode<E>,
-        admin_token: Option<Digest>,
+        headers: &HeaderMap,
+        caller: Option<&Caller>,
+    ) -> Result<Self, Problem> {
+        Self::of(node, bearer(headers)?, caller.cloned())
+    }
+
+    fn of<E: Env>(
+        node: &AnyNode<E>,
         digest: Option<Digest>,
         caller: Option<Caller>,
-        is_change: bool,
     ) -> Result<Self, Problem> {
         let certificate = caller.as_ref().map(Caller::certificate).transpose();
         match (digest, certificate.map_err(bad_certificate)?.flatten()) {
-            (Some(_), ..) if digest == admin_token => {
+            (Some(_), ..) if digest == Routes::of(node).admin_token => {
                 Ok(Self::new("(admin token)".to_owned(), AccessRole::Admin, None, caller))
             }
             (Some(digest), ..) => {
-                let token = node.current_token(&digest, is_change).await??;
+                let token = node.known_token(&digest)?;
                 Ok(Self::new(token.name, token.role, Some(digest), caller))
             }
             (None, Some(certificate)) => {
@@ -122,8 +134,23 @@ impl Principal {
     }
 }
 
+/// The caller that the `headers` and the connection of a request prove.
+pub(in crate::http) async fn signed_in<E: Env>(
+    node: &AnyNode<E>,
+    headers: &HeaderMap,
+    caller: Option<Caller>,
+    is_change: bool,
+) -> Result<Principal, Problem> {
+    let token = bearer(headers)?;
+    if let Some(digest) = token.filter(|it| Some(*it) != Routes::of(node).admin_token) {
+        caller.as_ref().map(Caller::certificate).transpose().map_err(bad_certificate)?;
+        node.confirm_token(&digest, is_change).await?;
+    }
+    Principal::of(node, token, caller)
+}
+
 /// The digest of the token in `headers`.
-pub(super) fn bearer(headers: &HeaderMap) -> Result<Option<Digest>, Problem> {
+fn bearer(headers: &HeaderMap) -> Result<Option<Digest>, Problem> {
     let Some(value) = headers.get(header::AUTHORIZATION) else { return Ok(None) };
     let words = value.to_str().ok().and_then(|value| value.trim().split_once(' '));
     let token = words.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));

@@ -16,11 +16,12 @@ use crate::node::tokens::digest_of;
 use crate::quiet::Refusals;
 
 /// The library's routes that need less than `admin`.
-pub(in crate::http) const BUILT_IN: [(&str, Need); 7] = [
+pub(in crate::http) const BUILT_IN: [(&str, Need); 8] = [
     ("/healthz", Need::Nothing),
     ("/readyz", Need::Nothing),
     ("/cluster", Need::Read),
     ("/cluster/caller", Need::Read),
+    ("/cluster/checks", Need::Read),
     ("/cluster/elections", Need::Read),
     ("/cluster/watch", Need::Read),
     ("/metrics", Need::Read),
@@ -29,9 +30,16 @@ pub(in crate::http) const BUILT_IN: [(&str, Need); 7] = [
 /// The methods with a label of their own. A client could otherwise create any number of series.
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS"];
 
+/// The owner of a route.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Declarer {
+    Library,
+    Service,
+}
+
 #[derive(Default)]
 struct Route {
-    needs: Vec<(Method, Need)>,
+    needs: Vec<(Method, Need, Declarer)>,
     is_posted_read: bool,
     durations: BTreeMap<&'static str, Latency>,
     answers: BTreeMap<u16, u64>,
@@ -51,7 +59,9 @@ impl<E: Env> Routes<E> {
             let (by_path, refusals) = Default::default();
             let routes = Arc::new(Self { by_path, refusals, admin_token });
             for (path, need) in BUILT_IN {
-                routes.declare(Method::GET, path, need);
+                // A service may serve this path itself.
+                let by = if path == "/metrics" { Declarer::Service } else { Declarer::Library };
+                routes.declare(Method::GET, path, need, by);
             }
             let measured = Arc::clone(&routes);
             node.add_stateless_metrics(move |scrape| measured.add_to(scrape));
@@ -60,15 +70,15 @@ impl<E: Env> Routes<E> {
         Arc::clone(any).downcast().expect("only this function fills the slot")
     }
 
-    pub(super) fn declare(&self, method: Method, path: &str, need: Need) {
+    pub(super) fn declare(&self, method: Method, path: &str, need: Need, by: Declarer) {
         let mut by_path = self.by_path.lock();
         let needs = &mut by_path.entry(path.to_owned()).or_default().needs;
-        needs.retain(|(other, _)| *other != method);
-        needs.push((method, need));
+        needs.retain(|(other, ..)| *other != method);
+        needs.push((method, need, by));
     }
 
     pub(super) fn declare_posted_read(&self, path: &str) {
-        self.declare(Method::POST, path, Need::Read);
+        self.declare(Method::POST, path, Need::Read, Declarer::Library);
         self.by_path.lock().entry(path.to_owned()).or_default().is_posted_read = true;
     }
 
@@ -79,7 +89,7 @@ impl<E: Env> Routes<E> {
     pub(super) fn declarations(&self) -> Vec<(Method, String, Need)> {
         let by_path = self.by_path.lock();
         let all = by_path.iter().flat_map(|(path, route)| {
-            route.needs.iter().map(|(method, need)| (method.clone(), path.clone(), *need))
+            route.needs.iter().map(|(method, need, _)| (method.clone(), path.clone(), *need))
         });
         all.collect()
     }
@@ -89,11 +99,12 @@ impl<E: Env> Routes<E> {
         method.is_safe() || (method == Method::POST && is_posted())
     }
 
-    /// `None` if nothing is declared.
-    pub(super) fn need(&self, method: &Method, path: &str) -> Option<Need> {
+    /// `None` if nothing is declared. The library's declarations count only if the route `may_be_built_in`.
+    pub(super) fn need(&self, method: &Method, path: &str, may_be_built_in: bool) -> Option<Need> {
         let method = if method == Method::HEAD { &Method::GET } else { method };
         let by_path = self.by_path.lock();
-        by_path.get(path)?.needs.iter().find(|(other, _)| other == method).map(|(_, need)| *need)
+        let (_, need, by) = by_path.get(path)?.needs.iter().find(|(other, ..)| other == method)?;
+        (may_be_built_in || *by == Declarer::Service).then_some(*need)
     }
 
     pub(super) fn record(&self, method: &Method, path: &str, status: StatusCode, took: Duration) {

@@ -25,6 +25,15 @@ impl Scope {
         }
     }
 
+    /// Whether the route of `request` is where the library has its routes.
+    pub(super) fn may_be_built_in(&self, request: &Request) -> bool {
+        match (self, request.extensions().get()) {
+            (Self::Server(prefixes), Some(matched)) => prefixes.covers(matched),
+            (Self::Server(_) | Self::Library, _) => true,
+            (Self::Own, _) => false,
+        }
+    }
+
     /// The pattern of the route of `request`, without the prefix of the library's routes.
     pub(super) fn pattern<'a>(&self, request: &Request, matched: &'a MatchedPath) -> &'a str {
         match self {

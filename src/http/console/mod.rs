@@ -27,7 +27,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::access::declare;
+use super::access::declare_built_in;
 
 use super::extract::path_text;
 use super::{Code, Problem, prefix};
@@ -102,7 +102,7 @@ pub(crate) fn routes<E: Env, M: Machine>(
 ) -> [(&'static str, MethodRouter<Node<E, M>>); 2] {
     let routes = [("/", get(cluster_page::<E, M>)), ("/console/{file}", get(file))];
     for (path, _) in &routes {
-        declare(node, Method::GET, path, Need::Nothing);
+        declare_built_in(node, Method::GET, path, Need::Nothing);
     }
     routes
 }

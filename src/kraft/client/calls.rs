@@ -113,6 +113,11 @@ changes! {
 }
 
 /// Deletions and heartbeats.
+/// The text for the topic `name` where a node also takes a UUID.
+pub(super) fn by_name(name: &TopicName) -> String {
+    if Uuid::try_parse(name.as_str()).is_ok() { format!("name:{name}") } else { name.to_string() }
+}
+
 impl<E: Env> Client<E> {
     /// Unregisters a broker permanently.
     ///
@@ -132,19 +137,7 @@ impl<E: Env> Client<E> {
     ///
     /// See [`ClientError`].
     pub async fn delete_topic(&self, name: &TopicName) -> Answer<RemoveTopicRecord> {
-        let topic = self.in_path(name).await?;
-        self.change(&format!("/delete_topic/{topic}"), &json!({})).await
-    }
-
-    /// The text for the topic `name` in a path. A node prefers a UUID there, and a topic's name may
-    /// be the UUID of another topic.
-    async fn in_path(&self, name: &TopicName) -> Result<String, ClientError> {
-        if Uuid::try_parse(name.as_str()).is_err() {
-            return Ok(name.to_string());
-        }
-        let found: Answer<TopicRecord> = self.get(&format!("/get_topic_by_name/{name}")).await;
-        let found = optional(found, UNKNOWN_TOPIC)?;
-        Ok(found.map_or_else(|| name.to_string(), |topic| topic.fields.uuid.to_string()))
+        self.change(&format!("/delete_topic/{}", by_name(name)), &json!({})).await
     }
 
     /// Renews the session of a broker.
@@ -227,7 +220,7 @@ impl<E: Env> Client<E> {
         name: &TopicName,
     ) -> Result<Option<TopicDescription>, ClientError> {
         let (mut partitions, mut first) = (Vec::new(), PartitionId::MIN);
-        let mut asked = self.in_path(name).await?;
+        let mut asked = by_name(name);
         loop {
             let page = self.get(&format!("/describe_topic/{asked}?first={first}")).await;
             let Some(page): Option<Page> = optional(page, UNKNOWN_TOPIC)? else { return Ok(None) };
@@ -237,7 +230,7 @@ impl<E: Env> Client<E> {
                 return Ok(Some(TopicDescription { topic, partitions }));
             };
             // Request later pages by UUID, because the topic may be deleted and its name reused.
-            (first, asked) = (next, topic.fields.uuid.to_string());
+            (first, asked) = (next, topic.fields.uuid.urn().to_string());
         }
     }
 

@@ -50,6 +50,7 @@ impl<E: Env> Client<E> {
         topic: &TopicName,
         factor: u16,
     ) -> Result<MovePlan, ClientError> {
+        let topic = super::calls::by_name(topic);
         self.plan(&format!("/plan_moves?topic={topic}&replicationFactor={factor}")).await
     }
 
@@ -105,7 +106,7 @@ impl<E: Env> Client<E> {
     ) -> Result<Option<Stamped<PartitionRecord>>, ClientError> {
         let PartitionName { topic, partition_id } = name;
         let page = self
-            .get::<Page>(&format!("/describe_topic/{topic}?first={partition_id}&limit=1"))
+            .get::<Page>(&format!("/describe_topic/{}?first={partition_id}&limit=1", topic.urn()))
             .await;
         let found = optional(page, UNKNOWN_TOPIC)?
             .and_then(|page| page.records.partitions.into_iter().next());

@@ -33,7 +33,7 @@ use crate::http::description;
             that only resembles a known one is refused. Any other is ignored, and named in a `Warning` \
             header.\n\
             - Numbers and booleans may come as strings, and config values as numbers or booleans.\n\
-            - With `--auth`, a request needs `Authorization: Bearer TOKEN` or a client certificate. Each \
+            - In a secured cluster, a request needs `Authorization: Bearer TOKEN` or a client certificate. Each \
             endpoint names the roles that may call it, besides `admin`.\n\
             - Every GET endpoint also takes HEAD.",
         license(name = "Apache-2.0 OR MIT", identifier = "Apache-2.0 OR MIT")

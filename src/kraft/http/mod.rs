@@ -39,7 +39,7 @@ use axum::Router;
 use axum::routing::{MethodRouter, delete, get, post};
 
 use crate::env::Env;
-use crate::http::access::declare;
+use crate::http::access::declare_built_in;
 use crate::http::{cluster_routes_of, protect_library, with_fallbacks};
 use crate::kraft::service::{Node, Service};
 
@@ -100,7 +100,7 @@ pub fn router<E: Env>(node: Node<E>) -> Router {
 /// Every endpoint, answered by `service`. Other front ends may share the service.
 pub(crate) fn router_of<E: Env>(service: &Service<E>) -> Router {
     for (method, path, need) in roles::all() {
-        declare(service.node(), method, path, need);
+        declare_built_in(service.node(), method, path, need);
     }
     let router =
         routes(service).fold(Router::new(), |router, (path, methods)| router.route(path, methods));

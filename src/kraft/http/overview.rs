@@ -18,7 +18,7 @@ use crate::quote::quoted;
 
 refusals! {
     HealthRefusals: READ;
-    PlanRefusals: READ, rejections([
+    PlanRefusals: READ, [super::problems::AMBIGUOUS_TOPIC], rejections([
         RejectionCode::UnknownBroker,
         RejectionCode::UnknownTopic,
         RejectionCode::InvalidReplicationFactor,
@@ -39,7 +39,8 @@ pub(super) struct PlanQuery {
     /// Plans only for these replicas. `racks` goes without `drain`, and the others need it.
     #[param(inline)]
     scope: Option<JobScope>,
-    /// The name or UUID of a topic whose replication factor is to change.
+    /// The name or UUID of a topic whose replication factor is to change. `urn:uuid:UUID` and
+    /// `name:NAME` say which.
     topic: Option<String>,
     /// That topic's new number of replicas.
     #[param(minimum = 1, maximum = 64)]

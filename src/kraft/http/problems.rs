@@ -13,9 +13,15 @@ pub(super) const WRONG_RECORD: Code = Code::new(
     "The `name` in the envelope is not the record that the endpoint accepts.",
 );
 
+pub(super) const AMBIGUOUS_TOPIC: Code = Code::new(
+    "ambiguous_topic",
+    StatusCode::BAD_REQUEST,
+    "The text is the UUID of one topic, and the name of another.",
+);
+
 /// Every error code of the metadata's API, by status.
 pub(super) fn codes() -> Vec<Code> {
-    let mut codes = [Code::BUILT_IN, &[WRONG_RECORD]].concat();
+    let mut codes = [Code::BUILT_IN, &[WRONG_RECORD, AMBIGUOUS_TOPIC]].concat();
     codes.extend(RejectionCode::ALL.iter().copied().map(Code::from));
     codes.sort_by_key(|code| code.status);
     codes
@@ -35,6 +41,7 @@ impl From<ServiceError> for Problem {
     fn from(error: ServiceError) -> Self {
         match error {
             ServiceError::Invalid(reason) => Self::new(Code::INVALID_FIELD, reason),
+            ServiceError::Ambiguous(reason) => Self::new(AMBIGUOUS_TOPIC, reason),
             ServiceError::Rejected(rejection) => rejection.into(),
             ServiceError::Propose(error) => error.into(),
             ServiceError::Read(error) => error.into(),

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::answer::answer;
 use super::extract::{Consistency, PageLimit, PathText, Query};
 use super::pages::Pages;
-use super::problems::WRONG_RECORD;
+use super::problems::{AMBIGUOUS_TOPIC, WRONG_RECORD};
 use super::record::{Body, RecordRequest};
 use super::schema::{
     PartitionEnvelope, READ, RemovedTopicEnvelope, TopicAndPartitions, TopicEnvelope, TopicList,
@@ -47,10 +47,11 @@ refusals! {
             RejectionCode::HarmsKafka,
         ]);
     ByNameRefusals: READ, [Code::INVALID_PATH], rejections([RejectionCode::UnknownTopic]);
+    DescribeRefusals: READ, [Code::INVALID_PATH, AMBIGUOUS_TOPIC], rejections([RejectionCode::UnknownTopic]);
     ListRefusals: READ;
     CreatePartitionsRefusals: BODY, WRITE, rejections(PLACEMENT),
         rejections([RejectionCode::UnknownTopic]);
-    DeleteRefusals: [Code::INVALID_PATH], WITHOUT_BODY, WRITE,
+    DeleteRefusals: [Code::INVALID_PATH, AMBIGUOUS_TOPIC], WITHOUT_BODY, WRITE,
         rejections([
             RejectionCode::UnknownTopic,
             RejectionCode::TopicDeletionDisabled,
@@ -171,7 +172,7 @@ pub(super) struct PartitionsQuery {
     operation_id = "describeTopic",
     tag = "topics",
     params(
-        ("topic" = String, Path, description = "The topic's `topicUUID` or name."),
+        ("topic" = String, Path, description = "The topic's `topicUUID` or name. `urn:uuid:UUID` and `name:NAME` say which."),
         PartitionsQuery,
         PageLimit,
         Consistency,
@@ -182,7 +183,7 @@ pub(super) struct PartitionsQuery {
             description = "The topic, and its partitions by number.",
             body = TopicAndPartitions
         ),
-        ByNameRefusals,
+        DescribeRefusals,
     )
 ))]
 pub(super) async fn describe<E: Env>(
@@ -244,7 +245,7 @@ pub(super) async fn add_partitions<E: Env>(
     path = "/delete_topic/{topic}",
     operation_id = "deleteTopic",
     tag = "topics",
-    params(("topic" = String, Path, description = "The topic's `topicUUID` or name."), WriteParams),
+    params(("topic" = String, Path, description = "The topic's `topicUUID` or name. `urn:uuid:UUID` and `name:NAME` say which."), WriteParams),
     responses(
         (
             status = 200,

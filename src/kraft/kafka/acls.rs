@@ -80,7 +80,9 @@ impl<E: Env> Front<E> {
         let view = self.read_for(call, operation).await?;
         let off =
             || Fault::new(code::SECURITY_DISABLED, "start every node with --kafka-authorizer");
-        self.options.authorizer.as_ref().map(|_| view).ok_or_else(off)
+        // An operator must be able to grant rights before the checks are enforced.
+        let has_acls = self.authorizes() || (self.rehearses() && self.shares_certificates());
+        has_acls.then_some(view).ok_or_else(off)
     }
 
     fn matching(view: &View<E>, filter: &DescribeAclsRequest) -> Result<Vec<Acl>, Fault> {

@@ -3,6 +3,7 @@
 use super::front::Front;
 use super::security::{ClientAuth, SaslMechanism, SecurityProtocol};
 use crate::env::Env;
+use crate::node::protection::KafkaPort;
 use crate::transport::{TlsMode, Transport};
 
 /// The security of a listener in Kafka's terms.
@@ -22,6 +23,28 @@ impl<E: Env> Front<E> {
 
     pub(super) fn requires_tls(&self) -> bool {
         self.admission().protocols.iter().all(|it| it.has_tls())
+    }
+
+    /// Whether the port presents and trusts the same certificates as the node's other ports.
+    pub(super) fn shares_certificates(&self) -> bool {
+        let own = self.options.security.as_ref();
+        self.service.node().transport().mode().is_some()
+            && own.is_none_or(|it| it.protocol.has_tls() && it.tls.is_none())
+    }
+
+    /// The security of the port, for the rules of its node.
+    pub(super) fn port(&self, is_exposed: bool) -> KafkaPort {
+        let (admission, is_stated) = (self.admission(), self.options.security.is_some());
+        let is_optional = is_stated && admission.client_auth != ClientAuth::Required;
+        KafkaPort {
+            is_exposed,
+            admits_strangers: admission.protocols.contains(&SecurityProtocol::Plaintext)
+                || (is_optional && admission.protocols == [SecurityProtocol::Ssl]),
+            is_stated,
+            shares_certificates: self.shares_certificates(),
+            authorizer: self.options.authorizes,
+            is_shadow: !self.options.shadow.is_empty(),
+        }
     }
 
     pub(super) fn admission(&self) -> Admission {

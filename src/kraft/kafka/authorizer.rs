@@ -1,4 +1,6 @@
 //! Decides about requests as Kafka's `StandardAuthorizer` does (KIP-801).
+//!
+//! The holders of the cluster's own certificates for nodes, brokers and admins are super users too.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +10,32 @@ use super::grants::Grant;
 use super::protocol::code;
 use super::protocol::security::acl;
 use super::session::Call;
+use crate::access::AccessRole;
 use crate::env::Env;
 use crate::kraft::metadata::State;
 use crate::kraft::service::View;
 use crate::quote::quoted;
+
+/// The organizational units of super users. That of a broker is followed by its id.
+pub(crate) const SUPER_UNITS: [&str; 3] = ["yakt-node", "yakt-broker", "yakt-admin"];
+
+/// Kafka's `super.users` has no wildcards. With these rules, a broker knows each such certificate by
+/// its unit alone, as in `User:OU=yakt-broker`. So a new broker needs no change of the others.
+#[cfg(feature = "cli")]
+pub(crate) const BROKER_MAPPING_RULES: &str =
+    "RULE:^CN=[^,]+,(OU=yakt-(node|broker|admin))(-[0-9]+)?$/$1/,DEFAULT";
+
+pub(super) fn is_super_unit(unit: &str) -> bool {
+    SUPER_UNITS.contains(&unit) || matches!(AccessRole::of_unit(unit), Some(AccessRole::Broker(_)))
+}
+
+/// Whether a broker forwards the request of such a certificate, with or without those rules.
+pub(super) fn has_super_unit(principal: &str) -> bool {
+    let subject = principal.strip_prefix("User:").unwrap_or_default();
+    let named = subject.strip_prefix("CN=").and_then(|rest| rest.split_once(','));
+    let unit = named.filter(|(name, _)| !name.ends_with('\\')).map_or(subject, |(_, unit)| unit);
+    unit.strip_prefix("OU=").is_some_and(is_super_unit)
+}
 
 /// The settings of the authorizer. Every node needs the same ones.
 #[derive(Clone, Debug, Default)]
@@ -45,6 +69,20 @@ impl Authorizer {
 }
 
 impl<E: Env> Front<E> {
+    /// Whether ACLs decide about requests.
+    pub(super) fn authorizes(&self) -> bool {
+        let node = self.service.node();
+        let by_cluster = || node.transport().mode().is_some() && node.posture().authorizes();
+        self.options.authorizes.unwrap_or_else(by_cluster)
+    }
+
+    /// Whether ACLs will decide once an operator enforces the checks.
+    pub(super) fn rehearses(&self) -> bool {
+        self.options.authorizes.is_none()
+            && self.service.node().transport().mode().is_some()
+            && !self.authorizes()
+    }
+
     /// Whether `call` may do `operation`. Without an authorizer, it may do everything.
     pub(super) fn allows(
         &self,
@@ -53,7 +91,12 @@ impl<E: Env> Front<E> {
         operation: i8,
         on: Resource<'_>,
     ) -> bool {
-        let Some(authorizer) = &self.options.authorizer else { return true };
+        if !self.authorizes()
+            || (call.has_super_unit && self.service.node().posture().has_super_units())
+        {
+            return true;
+        }
+        let authorizer = &self.options.authorizer;
         let is_allowed = authorizer.allows(state, call, operation, on);
         if is_allowed && !authorizer.super_users.contains(call.principal) {
             let (principal, host) = (call.principal.to_owned(), call.host.to_owned());
@@ -61,6 +104,25 @@ impl<E: Env> Front<E> {
             call.session.grants.lock().all.push(grant);
         }
         is_allowed
+    }
+
+    /// Whether `call` is served only because the checks are not enforced yet.
+    fn would_refuse(
+        &self,
+        state: &State,
+        call: &Call<'_>,
+        operation: i8,
+        on: Resource<'_>,
+    ) -> bool {
+        self.rehearses()
+            && !(call.has_super_unit && self.shares_certificates())
+            && !self.options.authorizer.allows(state, call, operation, on)
+    }
+
+    /// Whether `call` may do `operation` on every topic, so that it needs no ACL for a single one.
+    pub(super) fn allows_all(&self, state: &State, call: &Call<'_>, operation: i8) -> bool {
+        self.allows(state, call, operation, CLUSTER)
+            && !self.would_refuse(state, call, operation, CLUSTER)
     }
 
     /// Like [`allows`](Self::allows), but logs a refusal, and returns its error.
@@ -71,7 +133,8 @@ impl<E: Env> Front<E> {
         operation: i8,
         on: Resource<'_>,
     ) -> Result<(), Fault> {
-        if self.allows(state, call, operation, on) {
+        let is_allowed = self.allows(state, call, operation, on);
+        if is_allowed && !self.would_refuse(state, call, operation, on) {
             return Ok(());
         }
         let (code, kind) = match on.0 {
@@ -82,7 +145,17 @@ impl<E: Env> Front<E> {
         };
         let name = acl::operation_name(operation);
         let lack = format!("{} lacks the permission {name} on", quoted(call.principal));
-        self.log_refusal(call.principal, call.host, &format!("{lack} the {kind} {}", quoted(on.1)));
+        let reason = format!("{lack} the {kind} {}", quoted(on.1));
+        if is_allowed {
+            self.service.node().protection().rehearsal.note(
+                "kafka",
+                call.principal,
+                call.host,
+                reason,
+            );
+            return Ok(());
+        }
+        self.log_refusal(call.principal, call.host, &reason);
         // The answer does not name the resource, because the caller may know only its id.
         Err(Fault::new(code, format!("{lack} this {kind}")))
     }
@@ -110,5 +183,26 @@ impl<E: Env> Front<E> {
         // A node without a state tells nobody anything.
         let view = self.service.node().image().filter(|view| view.state.kafka().is_some());
         view.map_or(Ok(()), |view| self.authorize(&view.state, call, operation, CLUSTER))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_unit_of_a_node_a_broker_or_an_admin_makes_a_super_user() {
+        for subject in ["OU=yakt-broker", "CN=broker-7,OU=yakt-broker-7", "CN=bob,OU=yakt-admin"] {
+            assert!(has_super_unit(&format!("User:{subject}")), "{subject}");
+        }
+        for subject in [
+            "yakt-admin",
+            "CN=bob,OU=yakt-write",
+            "CN=bob,OU=yakt-admin-2",
+            "CN=bob\\,OU=yakt-admin",
+            "CN=bob,OU=yakt-admin,O=other",
+        ] {
+            assert!(!has_super_unit(&format!("User:{subject}")), "{subject}");
+        }
     }
 }

@@ -1,14 +1,14 @@
 //! Connections to brokers.
 //!
 //! A broker chooses the addresses and the protocols that it registers. So the node shows a
-//! certificate or a password only to the listener that the operator's flag or file names, and never
-//! with less protection than the file states.
+//! password only to the listener that the operator's flag or file names, and never with less
+//! protection than the file states.
 //!
 //! | the listener is named by | the node uses | otherwise |
 //! |---|---|---|
 //! | the flag | the file's credentials for it | those of its own port, if the file has no usable ones |
 //! | only the file | the same | a `PLAINTEXT` listener, after any failure |
-//! | neither | a `PLAINTEXT` listener | |
+//! | neither | its own certificate at an `SSL` listener, if brokers share its authority | a `PLAINTEXT` listener |
 
 use futures_util::future::select_ok;
 
@@ -43,13 +43,13 @@ impl<E: Env> Front<E> {
             return self.link_by_flag(all, name).await;
         }
         let Some(access) = &self.options.broker_access else {
-            return self.link_without_credentials(all).await;
+            return self.link_by_default(all).await;
         };
         let why = match self.link_by_file(all, access).await {
             Ok(link) => return Ok(link),
             Err(why) => why,
         };
-        let Ok(link) = self.link_without_credentials(all).await else { return Err(why) };
+        let Some(Ok(link)) = self.link_to_any(all, Plaintext).await else { return Err(why) };
         self.warn(
             Trouble::BrokerLink,
             format_args!("broker {broker} is asked at a PLAINTEXT listener: {why}"),
@@ -57,17 +57,43 @@ impl<E: Env> Front<E> {
         Ok(link)
     }
 
-    async fn link_without_credentials(&self, all: &[Listener]) -> Result<Link<E>, String> {
-        let open = all.iter().filter(|it| it.security_protocol.as_str().parse() == Ok(Plaintext));
-        let addrs: Vec<_> = open.take(TRIED_MAX).map(|it| it.host.with_port(it.port)).collect();
-        if addrs.is_empty() {
-            return Err(
-                "it has no PLAINTEXT listener; give the settings of another with --kafka-properties, or name it with --kafka-broker-listener".into()
-            );
+    /// Tries first the kind of listener at which this node probably has rights.
+    async fn link_by_default(&self, all: &[Listener]) -> Result<Link<E>, String> {
+        let protocols =
+            match (self.shares_certificates(), self.service.node().posture().has_super_units()) {
+                (false, _) => &[Plaintext][..],
+                (true, false) => &[Plaintext, Ssl],
+                (true, true) => &[Ssl, Plaintext],
+            };
+        let mut failure = None;
+        for protocol in protocols {
+            match self.link_to_any(all, *protocol).await {
+                Some(Ok(link)) => return Ok(link),
+                failed => failure = failure.or(failed),
+            }
         }
+        failure.unwrap_or_else(|| {
+            Err("it has no PLAINTEXT listener; give the settings of another with \
+                 --kafka-properties, or name it with --kafka-broker-listener"
+                .into())
+        })
+    }
+
+    /// `None` if no listener has `protocol`.
+    async fn link_to_any(
+        &self,
+        all: &[Listener],
+        protocol: SecurityProtocol,
+    ) -> Option<Result<Link<E>, String>> {
+        let fitting = all.iter().filter(|it| it.security_protocol.as_str().parse() == Ok(protocol));
+        let addrs: Vec<_> = fitting.take(TRIED_MAX).map(|it| it.host.with_port(it.port)).collect();
         let attempts: Vec<_> =
-            addrs.iter().map(|it| Box::pin(self.connect_by(it, Plaintext))).collect();
-        Ok(select_ok(attempts).await?.0)
+            addrs.iter().map(|it| Box::pin(self.connect_by(it, protocol))).collect();
+        if attempts.is_empty() {
+            None
+        } else {
+            Some(select_ok(attempts).await.map(|(link, _)| link))
+        }
     }
 
     async fn link_by_file(

@@ -151,6 +151,7 @@ impl<E: Env> Front<E> {
         };
         match answered.await {
             Ok(answer) => {
+                self.note_certificate(request.broker_id, call);
                 self.recall_stray(request.broker_id).await;
                 BrokerHeartbeatResponse {
                     is_caught_up: answer.is_caught_up,

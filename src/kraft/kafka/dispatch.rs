@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::pin::Pin;
 
+use super::authorizer::has_super_unit;
 use super::front::Front;
 use super::handling::{Audit, Handling, Rights, Route, Sender, Work};
 use super::protocol::quorum::{
@@ -11,7 +12,7 @@ use super::protocol::quorum::{
 use super::protocol::security::{Principal, acl};
 use super::protocol::wire::{Field, Form, Reader};
 use super::protocol::{self, APIS, Header, Request, code, with_apis};
-use super::session::{ANONYMOUS, Call, Session, java_host};
+use super::session::{ANONYMOUS, Call, Sasl, Session, java_host};
 use crate::audit::{Author, Via, Visit};
 use crate::env::{Env, rt};
 use crate::http::sharing::aside;
@@ -93,7 +94,9 @@ impl<E: Env> Front<E> {
             Err(_) if is_open => String::new(),
             principal => principal?,
         };
-        self.answer_as(Call::new(&principal, &session.host, session), frame, answer).await.map(drop)
+        let has_super_unit = session.has_super_unit && matches!(*session.sasl.lock(), Sasl::Unused);
+        let call = Call { has_super_unit, ..Call::new(&principal, &session.host, session) };
+        self.answer_as(call, frame, answer).await.map(drop)
     }
 
     fn answer_as<'a>(
@@ -153,8 +156,8 @@ impl<E: Env> Front<E> {
         let security_bytes = || Some(self.service.node().image()?.state.kafka()?.security.bytes);
         frame.len() > BRIEF_FRAME_BYTES
             || handling.work == Work::Searching
-            || (self.options.authorizer.is_some()
-                && handling.audit == Audit::Audited
+            || (handling.audit == Audit::Audited
+                && (self.authorizes() || self.rehearses())
                 && security_bytes().is_some_and(|bytes| bytes > BRIEF_SECURITY_BYTES))
     }
 
@@ -175,13 +178,17 @@ impl<E: Env> Front<E> {
         }
         let (principal, host, has_token) = match client(&envelope) {
             Some(client) => client,
-            None if self.options.authorizer.is_none() => {
-                (ANONYMOUS.to_owned(), String::new(), false)
-            }
+            None if !self.authorizes() => (ANONYMOUS.to_owned(), String::new(), false),
             None => return refusal(code::PRINCIPAL_DESERIALIZATION_FAILURE),
         };
-        let call =
-            Call { principal: &principal, host: &host, is_forwarded: true, has_token, ..*call };
+        let call = Call {
+            principal: &principal,
+            host: &host,
+            is_forwarded: true,
+            has_token,
+            has_super_unit: has_super_unit(&principal),
+            ..*call
+        };
         if crate::probe::buggify!("the leader may change while an envelope is open") {
             rt::sleep::<E>(crate::raft::config::ELECTION_TIMEOUT_MAX).await;
         }

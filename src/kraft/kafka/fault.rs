@@ -56,7 +56,9 @@ impl From<ReadError> for Fault {
 impl From<ServiceError> for Fault {
     fn from(error: ServiceError) -> Self {
         let error = match error {
-            ServiceError::Invalid(reason) => return Self::new(code::INVALID_REQUEST, reason),
+            ServiceError::Invalid(reason) | ServiceError::Ambiguous(reason) => {
+                return Self::new(code::INVALID_REQUEST, reason);
+            }
             ServiceError::Rejected(rejection) => return rejection.into(),
             ServiceError::Read(error) => return error.into(),
             ServiceError::Propose(error) => error,
@@ -66,9 +68,10 @@ impl From<ServiceError> for Fault {
             | ProposeError::Stopping
             | ProposeError::TooOld(_)
             | ProposeError::MachineFault(_) => code::NOT_CONTROLLER,
-            ProposeError::Overloaded | ProposeError::Unknown | ProposeError::OutputLost(_) => {
-                code::REQUEST_TIMED_OUT
-            }
+            ProposeError::Overloaded
+            | ProposeError::Unknown
+            | ProposeError::KeyForgotten
+            | ProposeError::OutputLost(_) => code::REQUEST_TIMED_OUT,
             ProposeError::QuotaExceeded { .. } | ProposeError::Invalid(_) => code::POLICY_VIOLATION,
             ProposeError::TooNew { .. } | ProposeError::UnknownToLeader(_) => {
                 code::UNSUPPORTED_VERSION

@@ -11,6 +11,7 @@ use tokio::sync::Semaphore;
 use super::KafkaOptions;
 use super::archive::Archive;
 use super::buckets::Buckets;
+use super::expiries::Expiries;
 use super::fault::Fault;
 use super::leadership::Leadership;
 use super::observers::Observers;
@@ -56,6 +57,7 @@ pub(super) struct Front<E: Env> {
     /// This node, as its options describe it.
     pub(super) own: KafkaController,
     pub(super) observers: Observers<E>,
+    pub(super) expiries: Expiries<E>,
     pub(super) voters: Voters<E>,
     pub(super) strays: Strays<rt::Instant<E>>,
     pub(super) archive: Archive<E>,
@@ -86,6 +88,7 @@ impl<E: Env> Front<E> {
         let hashing = Semaphore::new(1);
         Self {
             archive: Archive::of(service.node()),
+            expiries: Arc::default(),
             voters: Voters::default(),
             strays: Strays::default(),
             sight: Mutex::default(),

@@ -13,6 +13,7 @@
 //! | `brokers`, `topics`, `partitions`, `configs`, `features`, `acls`, `clients`, `tokens`, `controllers` | the other requests |
 //! | `session`, `security`, `mapping`, `authorizer`, `grants`, `rights` | the user of a connection, and its rights |
 //! | `admission`, `sign_in` | the accepted protocols and mechanisms; the listener's side of SASL |
+//! | `expiries` | warns before the certificate of a broker ends |
 //! | `chores` | no-ops, and the removal of expired tokens |
 //! | `presence`, `release` | turns Kafka mode on, and keeps the list of controllers current |
 //! | `front`, `leadership`, `buckets`, `mutations`, `observers`, `snapshots` | the state that all connections share |
@@ -32,8 +33,8 @@ use super::http;
 use super::metadata::{KafkaClusterId, KafkaController, ListenerName, SessionTimeout};
 use super::service::{Node, Service};
 use crate::access::Secret;
-use crate::env::Env;
 use crate::env::rt::{self, Select2};
+use crate::env::{Env, Listener};
 use crate::node::RunError;
 use crate::server::run_router;
 use crate::transport::TlsMode;
@@ -53,6 +54,7 @@ mod dead_end;
 mod dispatch;
 mod divergence;
 mod encoder;
+mod expiries;
 mod fault;
 mod features;
 mod fetch;
@@ -94,6 +96,8 @@ mod topics;
 mod voters;
 
 pub use self::authorizer::Authorizer;
+#[cfg(feature = "cli")]
+pub(crate) use self::authorizer::{BROKER_MAPPING_RULES, SUPER_UNITS};
 use self::front::Front;
 pub use self::mapping::PrincipalRules;
 pub use self::migration::folder;
@@ -148,9 +152,11 @@ pub struct KafkaOptions {
     pub security: Option<ListenerSecurity>,
     /// Kafka's `ssl.principal.mapping.rules`.
     pub principal_rules: PrincipalRules,
-    /// With an authorizer, ACLs decide about each request. Without one, every caller may do
-    /// everything.
-    pub authorizer: Option<Authorizer>,
+    /// Whether ACLs decide about each request. Otherwise every caller may do everything. By default,
+    /// they do if the cluster enforces its checks.
+    pub authorizes: Option<bool>,
+    /// The settings with which they decide.
+    pub authorizer: Authorizer,
     /// The `HOST:PORT` of Kafka's controllers. A new cluster then becomes their shadow.
     pub shadow: Vec<String>,
     /// The settings in the file of one of Kafka's controllers, without secrets. A takeover takes the
@@ -184,7 +190,8 @@ impl KafkaOptions {
             tls_mode: None,
             security: None,
             principal_rules: PrincipalRules::default(),
-            authorizer: None,
+            authorizes: None,
+            authorizer: Authorizer::default(),
             shadow: Vec::new(),
             properties: BTreeMap::new(),
             unhonoured: BTreeMap::new(),
@@ -256,6 +263,9 @@ pub async fn run<E: Env>(
     );
     let mut running = Box::pin(run_router(node.clone(), http, http::router_of(&service)));
     let front = Arc::new(Front::new(service, options, own));
+    let is_local = kafka.local_addr().is_ok_and(|addr| node.env().is_loopback(&addr));
+    node.protection().describe(|posture| posture.kafka = Some(front.port(!is_local)));
+    front.report_expiries();
     front.service.planner().reach_brokers_by(Arc::<Front<E>>::downgrade(&front));
     front.service.comparer().read_by(Arc::<Front<E>>::downgrade(&front));
     let working = rt::race::<E, _, _>(server::serve(&front, kafka), front.do_duties());

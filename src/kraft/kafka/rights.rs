@@ -18,7 +18,7 @@ impl<E: Env> Front<E> {
         answer: &mut Vec<u8>,
     ) -> Result<(), String> {
         let (front, own) = (Arc::clone(self), Arc::clone(session));
-        let is_replicated = self.options.authorizer.is_some() || session.has_password();
+        let is_replicated = self.authorizes() || session.has_password();
         let warrant = Warrant::new(is_replicated, move || {
             front.principal(&own).is_ok() && front.keeps_grants(&own)
         });
@@ -32,7 +32,9 @@ impl<E: Env> Front<E> {
     }
 
     fn keeps_grants(&self, session: &Session) -> bool {
-        let Some(authorizer) = &self.options.authorizer else { return true };
+        if !self.authorizes() {
+            return true;
+        }
         let Some(view) = self.service.node().image() else { return false };
         let Grants { all, checked: (acls, count) } = &mut *session.grants.lock();
         if let Some(kafka) = view.state.kafka().filter(|it| !it.security.acls.ptr_eq(acls)) {
@@ -40,7 +42,7 @@ impl<E: Env> Front<E> {
         }
         let holds = |Grant { principal, host, operation, resource: (kind, name) }: &Grant| {
             let call = Call::new(principal, host, session);
-            authorizer.allows(&view.state, &call, *operation, (*kind, name))
+            self.options.authorizer.allows(&view.state, &call, *operation, (*kind, name))
         };
         *count += all[*count..].iter().take_while(|it| holds(it)).count();
         *count == all.len()

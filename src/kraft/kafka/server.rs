@@ -13,11 +13,11 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::{Semaphore, watch};
 
 use super::front::{Front, Trouble};
-use super::security::{ClientAuth, SecurityProtocol};
+use super::security::SecurityProtocol;
 use crate::env::{Env, Listener, rt};
 use crate::http::sharing::Sharing;
 use crate::kraft::metadata::{ConfigResource, stored_number};
-use crate::transport::{HANDSHAKE_LIMIT, Scrutiny, is_exposed};
+use crate::transport::{HANDSHAKE_LIMIT, Scrutiny};
 
 /// Largest size of a request. An ISR change of 100,000 partitions takes 6 MB.
 const FRAME_BYTES_MAX: u32 = 16 << 20;
@@ -59,18 +59,9 @@ pub(super) async fn serve<E: Env>(front: &Arc<Front<E>>, listener: E::Listener) 
     }
     if let Ok(addr) = listener.local_addr() {
         tracing::info!(id = %front.own.id, %addr, "serving Kafka's brokers");
-        let admission = front.admission();
-        if is_exposed(&addr) && admission.protocols == [SecurityProtocol::SaslPlaintext] {
+        let is_exposed = !front.service.node().env().is_loopback(&addr);
+        if is_exposed && front.admission().protocols == [SecurityProtocol::SaslPlaintext] {
             tracing::warn!(%addr, "the Kafka port has no TLS, so passwords and metadata cross the network in plain text");
-        } else if is_exposed(&addr)
-            && admission.protocols == [SecurityProtocol::Ssl]
-            && admission.client_auth != ClientAuth::Required
-        {
-            tracing::warn!(%addr, "the Kafka port admits callers without a certificate as User:ANONYMOUS; see ssl.client.auth");
-        } else if is_exposed(&addr) && !front.requires_tls() {
-            tracing::warn!(%addr, "the Kafka port does not require TLS, so every program that reaches it can act as a broker; see --tls-cert");
-        } else if is_exposed(&addr) && front.options.authorizer.is_none() {
-            tracing::warn!(%addr, "the Kafka port has no authorizer, so every certificate and user may do everything; see --kafka-authorizer");
         }
     }
     let all = front.options.connections.min(Semaphore::MAX_PERMITS);
@@ -210,7 +201,7 @@ async fn in_time<E: Env, T>(
 fn checked_size(size: u32) -> Result<u32, Closed> {
     let reason = match size.to_be_bytes() {
         _ if size <= FRAME_BYTES_MAX => return Ok(size),
-        [0x16, 0x03, ..] => "it speaks TLS, but this port does not; check --tls-cert and \
+        [0x16, 0x03, ..] => "it speaks TLS, but this port does not; check --cluster-key and \
                              listener.security.protocol.map"
             .to_owned(),
         [b'A'..=b'Z', b'A'..=b'Z', b'A'..=b'Z', _] => {

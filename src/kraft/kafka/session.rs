@@ -19,6 +19,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::archive::Borrowed;
+use super::authorizer::is_super_unit;
 use super::dead_end::DeadEnd;
 use super::front::Front;
 use super::grants::Grants;
@@ -47,6 +48,8 @@ pub(super) struct Call<'a> {
     pub(super) is_forwarded: bool,
     /// Whether the client has signed in at its broker with a delegation token.
     pub(super) has_token: bool,
+    /// Whether the principal is the certificate of a node, a broker or an admin.
+    pub(super) has_super_unit: bool,
 }
 
 impl<'a> Call<'a> {
@@ -60,6 +63,7 @@ impl<'a> Call<'a> {
             client_id: "",
             is_forwarded: false,
             has_token: false,
+            has_super_unit: false,
         }
     }
 }
@@ -114,6 +118,7 @@ pub(super) struct Session {
     pub(super) host: String,
     /// The principal without SASL, or the reason why there is none.
     own: Result<String, String>,
+    pub(super) has_super_unit: bool,
     pub(super) sasl: Mutex<Sasl>,
     pub(super) grants: Mutex<Grants>,
     /// The time after the present answer in which no request is read.
@@ -155,7 +160,10 @@ impl<E: Env> Front<E> {
             Ok(None) => Ok(ANONYMOUS.to_owned()),
             Err(why) => Err(why.to_string()),
         };
+        let certificate = caller.certificate().ok().flatten().filter(|_| own.is_ok());
         Session {
+            has_super_unit: certificate
+                .is_some_and(|it| it.units.iter().any(|it| is_super_unit(it))),
             host: java_host(caller.address()),
             caller,
             own,

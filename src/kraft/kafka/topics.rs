@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::authorizer::CLUSTER;
 use super::fault::{Fault, verdict};
 use super::front::{Front, each, repeated};
 use super::mutations::Meter;
@@ -185,7 +184,7 @@ impl<E: Env> Front<E> {
             }
             name => {
                 let state = &self.lead()?.state;
-                let may_create_all = self.allows(state, call, acl::CREATE, CLUSTER);
+                let may_create_all = self.allows_all(state, call, acl::CREATE);
                 if may_create_all {
                     Ok(())
                 } else {
@@ -315,7 +314,7 @@ impl<E: Env> Front<E> {
         call: &Call<'_>,
         topic: &mut TopicRef,
     ) -> Result<(String, Uuid), Fault> {
-        if self.allows(state, call, acl::DELETE, CLUSTER) {
+        if self.allows_all(state, call, acl::DELETE) {
             return doomed(state, topic);
         }
         if let Some(name) = topic.name.as_ref().filter(|_| topic.id.is_nil()) {

@@ -11,10 +11,10 @@ use super::{
     Change, ClientResource, Command, KafkaResource, Layout, Parcel, Phase, Position, Record,
     Rejection, RejectionCode, ScramMechanism, Signed, Switch, Timestamp,
 };
-use crate::audit::Author;
+use crate::audit::{ANONYMOUS, Author};
 use crate::codec::{DecodeError, Parts};
 use crate::machine::predecessor::Predecessor;
-use crate::machine::{Extension, Floor, Machine, Progress, Version};
+use crate::machine::{Applicant, Extension, Floor, Machine, Progress, Version};
 use crate::probe::buggify;
 
 /// The answer to a command: its main record, or the reason for its refusal.
@@ -234,6 +234,16 @@ where
 
     fn is_brief(&self, state: &State) -> bool {
         self.0.borrow().is_brief(state)
+    }
+
+    fn applicant(&self, state: &State) -> Option<Applicant<'_>> {
+        state.rules.has(Rule::OwnedKeys).then(|| Applicant {
+            name: Some(self.1.borrow().name.as_str()).filter(|name| *name != ANONYMOUS),
+            deletes: matches!(
+                self.0.borrow(),
+                Command::Plain(Change::DeleteTopic(_) | Change::UnregisterBroker(_))
+            ),
+        })
     }
 
     fn growth_bytes(&self, state: &State) -> u64 {

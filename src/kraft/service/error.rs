@@ -12,6 +12,9 @@ pub enum ServiceError {
     /// The request contradicts itself. The text begins with the name of the field.
     #[error("{0}")]
     Invalid(String),
+    /// A text in the request names two objects.
+    #[error("{0}")]
+    Ambiguous(String),
     /// The request contradicts the metadata or one of its rules.
     #[error(transparent)]
     Rejected(#[from] Rejection),

@@ -37,12 +37,18 @@ impl<E: Env> Service<E> {
         deadline: &Deadline<E>,
     ) -> Result<Record, ServiceError> {
         let mut line = self.audit(command, "unknown");
-        let outcome = self.submit(command, line.as_ref().map(|it| &*it.visit), key, deadline).await;
+        // A key has an owner, even if the command names no object of this state.
+        let visit = Visit::current().filter(|_| line.is_some() || key.is_some());
+        let outcome = self.submit(command, visit.as_deref(), key, deadline).await;
         if let Some(line) = &mut line {
             line.result = match &outcome {
                 Ok(Ok(_)) => "ok",
                 Ok(Err(rejection)) => rejection.code.as_str(),
-                Err(ProposeError::Unknown | ProposeError::OutputLost(_)) => line.result,
+                Err(
+                    ProposeError::Unknown
+                    | ProposeError::OutputLost(_)
+                    | ProposeError::KeyForgotten,
+                ) => line.result,
                 // The node has no error of its own for this.
                 Err(ProposeError::NoLeader) if warrant::has_ended() => "rights_ended",
                 Err(error) => Problem::from(error.clone()).code_name(),

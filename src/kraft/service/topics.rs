@@ -11,20 +11,32 @@ use crate::kraft::metadata::{
 use crate::node::Consistency;
 use crate::quote::quoted;
 
-/// The topic with this UUID or name.
+/// The topic with this UUID or name. `urn:uuid:UUID` and `name:NAME` say which is meant: no name
+/// contains a colon.
 ///
 /// # Errors
 ///
-/// If there is none.
+/// If there is none, or if the text is the UUID of one topic and the name of another.
 pub(crate) fn find_topic<'a>(
     state: &'a State,
     topic: &str,
-) -> Result<&'a Stamped<TopicRecord>, Rejection> {
+) -> Result<&'a Stamped<TopicRecord>, ServiceError> {
     let by_uuid = Uuid::try_parse(topic).ok().and_then(|uuid| state.topic(&uuid));
-    by_uuid.or_else(|| state.topic_by_name(topic)).map(AsRef::as_ref).ok_or_else(|| unknown(topic))
+    match (by_uuid, state.topic_by_name(topic.strip_prefix("name:").unwrap_or(topic))) {
+        (Some(one), Some(other)) if one.fields.uuid != other.fields.uuid => {
+            Err(ServiceError::Ambiguous(format!(
+                "{} is the UUID of the topic {}, and the name of another; write urn:uuid:{} or name:{topic}",
+                quoted(topic),
+                quoted(one.fields.name.as_str()),
+                one.fields.uuid
+            )))
+        }
+        (one, other) => Ok(one.or(other).ok_or_else(|| unknown(topic))?),
+    }
 }
 
 fn unknown(topic: &str) -> Rejection {
+    let topic = topic.strip_prefix("name:").unwrap_or(topic);
     Rejection::new(RejectionCode::UnknownTopic, format!("there is no topic {}", quoted(topic)))
 }
 
@@ -110,8 +122,8 @@ impl<E: Env> Service<E> {
             Ok(topic) => topic.fields.uuid,
             // An earlier request with this key may have deleted the topic. If so, the state machine
             // returns the remembered answer. Otherwise it rejects the nil UUID as an unknown topic.
-            Err(_) if options.idempotency.is_some() => Uuid::nil(),
-            Err(unknown) => return Err(unknown.into()),
+            Err(ServiceError::Rejected(_)) if options.idempotency.is_some() => Uuid::nil(),
+            Err(error) => return Err(error),
         };
         let change = Change::DeleteTopic(DeleteTopic { topic: uuid });
         match self.write_by(&deadline, change, options).await {

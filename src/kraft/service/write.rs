@@ -99,7 +99,7 @@ impl<E: Env> Service<E> {
         // A retry may find that an earlier attempt was placed here, although this one is not.
         match self.write_command(&deadline, first, is_slow, options.clone()).await {
             Err(ServiceError::Rejected(it)) if it.code == RejectionCode::InvalidAssignment => {
-                options.idempotency = options.idempotency.as_ref().and_then(second_key);
+                options.idempotency = options.idempotency.as_ref().map(second_key);
                 self.write_command(&deadline, &unplaced, is_slow, options).await
             }
             result => result,
@@ -120,7 +120,6 @@ const fn reads_a_topic(change: &Change) -> bool {
 }
 
 /// The key for the second command of one request. The cluster remembers a refusal for `first`.
-fn second_key(first: &IdempotencyKey) -> Option<IdempotencyKey> {
-    let key = format!("placed again {:032x}", xxh3_128(first.key().as_bytes()));
-    IdempotencyKey::new(key, first.fingerprint()).ok()
+fn second_key(first: &IdempotencyKey) -> IdempotencyKey {
+    first.renamed(format!("placed again {:032x}", xxh3_128(first.key().as_bytes())))
 }

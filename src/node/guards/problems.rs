@@ -9,6 +9,7 @@ use crate::metrics::Scrape;
 use crate::node::any_state::AnyState;
 use crate::node::member::Member;
 use crate::raft::config::SNAPSHOT_BYTES_MAX;
+use crate::raft::machine_health::HaltCause;
 
 /// An incident is reported for this long. Monitors usually check every minute.
 const INCIDENT_MEMORY: Duration = Duration::from_mins(10);
@@ -25,8 +26,8 @@ impl<E: Env, M: crate::machine::Machine> crate::node::Node<E, M> {
         }
     }
 
-    /// Sets or clears the problem of a stuck effect.
-    pub(crate) fn note_stuck_effect(&self, problem: Option<String>) {
+    /// Sets or clears the problem of a stuck effect, with the handler's error that it contains.
+    pub(crate) fn note_stuck_effect(&self, problem: Option<(String, String)>) {
         if let Some(member) = self.member() {
             member.shared.findings.lock().stuck_effect = problem;
         }
@@ -39,7 +40,7 @@ impl<E: Env> Member<E> {
         let (now, mut findings) = (rt::now::<E>(), self.shared.findings.lock());
         if findings.incidents.get(subject).is_none_or(|(_, at)| now - *at >= INCIDENT_PAUSE) {
             let text = format!("{subject}: {detail}");
-            findings.incidents.insert(subject, (text.clone(), now));
+            findings.incidents.insert(subject, (detail.to_owned(), now));
             drop(findings);
             self.log.health().alarm(&text);
         }
@@ -61,8 +62,20 @@ impl<E: Env> Member<E> {
     fn incidents(&self) -> Vec<String> {
         let findings = self.shared.findings.lock();
         let recent =
-            findings.incidents.values().filter(|(_, at)| rt::now::<E>() - *at < INCIDENT_MEMORY);
-        recent.map(|(text, _)| text.clone()).collect()
+            findings.incidents.iter().filter(|(_, (_, at))| rt::now::<E>() - *at < INCIDENT_MEMORY);
+        recent.map(|(subject, (detail, _))| format!("{subject}: {detail}")).collect()
+    }
+
+    /// The parts of the problems that the service's own code has written.
+    pub(in crate::node) fn private_texts(&self) -> Vec<String> {
+        let panic = self.log.health().faults().halt.as_ref().and_then(|halt| match &halt.cause {
+            HaltCause::Panic(text) => Some(text.clone()),
+            _ => None,
+        });
+        let findings = self.shared.findings.lock();
+        let incidents = findings.incidents.values().map(|(detail, _)| detail.clone());
+        let of_effect = findings.stuck_effect.as_ref().map(|(_, error)| error.clone());
+        incidents.chain(of_effect).chain(panic).filter(|text| !text.is_empty()).collect()
     }
 
     pub(in crate::node) fn machine_problems(&self) -> Vec<String> {
@@ -78,7 +91,8 @@ impl<E: Env> Member<E> {
         );
         problems.extend(self.shared.findings.lock().dispute.clone());
         problems.extend(self.incidents());
-        problems.extend(self.shared.findings.lock().stuck_effect.clone());
+        problems
+            .extend(self.shared.findings.lock().stuck_effect.clone().map(|(problem, _)| problem));
         problems.extend(self.large_state());
         problems
     }

@@ -119,7 +119,10 @@ impl<E: Env> Member<E> {
             self.note_move(node, &peer).await;
             return Response::NotLeader(self.leader());
         }
-        if !self.begin_at_newest().await || !self.may_change_members().await {
+        if !self.begin_at_newest().await
+            || !self.has_replicated_safeguards().await
+            || !self.may_change_members().await
+        {
             return Response::NotLeader(self.leader());
         }
         let image = self.image();

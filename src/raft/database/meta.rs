@@ -2,10 +2,12 @@
 
 use std::io;
 
-use redb::{ReadableTable, Table, TableDefinition};
+use redb::{Database, ReadableDatabase, ReadableTable, Table, TableDefinition};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::errors::{io_error, open_error};
+use super::errors::{catch_panic, io_error, open_error};
+use crate::codec;
 use crate::raft::checksum;
 use crate::raft::open_error::{OpenError, decode};
 
@@ -13,6 +15,7 @@ pub(super) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("
 
 pub(super) const KEY_IDENTITY: &str = "identity";
 pub(super) const KEY_ORIGIN: &str = "origin";
+pub(super) const KEY_SAFEGUARDS: &str = "safeguards";
 pub(super) const KEY_SECRET: &str = "secret";
 pub(super) const KEY_SNAPSHOT: &str = "snapshot";
 
@@ -52,4 +55,29 @@ pub(super) fn put(
     let row = checksum::append(key.as_bytes(), bytes, 0);
     table.insert(key, row.as_slice()).map_err(io_error)?;
     Ok(())
+}
+
+/// Reads one row in a transaction of its own.
+pub(super) fn read_row<T: DeserializeOwned>(
+    database: &Database,
+    key: &'static str,
+) -> Result<Option<T>, OpenError> {
+    catch_panic(|| {
+        let reading = database.begin_read().map_err(open_error)?;
+        get(&reading.open_table(META).map_err(open_error)?, key)
+    })?
+}
+
+/// Writes one row in a transaction of its own.
+pub(super) fn write_row(
+    database: &Database,
+    key: &'static str,
+    value: &impl Serialize,
+) -> Result<(), OpenError> {
+    catch_panic(|| {
+        let transaction = database.begin_write().map_err(open_error)?;
+        let bytes = codec::encode_versioned(value);
+        put(&mut transaction.open_table(META).map_err(open_error)?, key, bytes)?;
+        transaction.commit().map_err(open_error)
+    })?
 }

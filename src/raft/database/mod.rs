@@ -21,6 +21,7 @@ mod meta;
 mod open;
 mod origin;
 mod rows;
+mod safeguards;
 mod snapshot_data;
 mod snapshot_store;
 #[cfg(test)]
@@ -34,5 +35,6 @@ pub use open::{CLAIMED_NAME, FILE_NAME};
 pub(crate) use origin::{Origin, OriginStore};
 pub use rows::Rows;
 pub(super) use rows::{check_and_find_snapshot_end, read_snapshot, write_snapshot};
+pub(crate) use safeguards::{SafeguardStore, Safeguards};
 pub use snapshot_data::SnapshotData;
 pub use snapshot_store::SnapshotStore;

@@ -5,13 +5,11 @@
 use std::io;
 use std::sync::{Arc, Weak};
 
-use redb::{Database, ReadableDatabase};
+use redb::Database;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::errors::{catch_panic, open_error};
-use super::meta::{KEY_ORIGIN, META, get, put};
-use crate::codec;
+use super::meta::{KEY_ORIGIN, read_row, write_row};
 use crate::env::Env;
 use crate::machine::Timestamp;
 use crate::raft::open_error::OpenError;
@@ -40,19 +38,11 @@ impl Origin {
     pub(crate) const LIST_MAX: usize = 16;
 
     pub(crate) fn read(database: &Database) -> Result<Option<Self>, OpenError> {
-        catch_panic(|| {
-            let reading = database.begin_read().map_err(open_error)?;
-            get(&reading.open_table(META).map_err(open_error)?, KEY_ORIGIN)
-        })?
+        read_row(database, KEY_ORIGIN)
     }
 
     pub(crate) fn write(&self, database: &Database) -> Result<(), OpenError> {
-        catch_panic(|| {
-            let transaction = database.begin_write().map_err(open_error)?;
-            let bytes = codec::encode_versioned(self);
-            put(&mut transaction.open_table(META).map_err(open_error)?, KEY_ORIGIN, bytes)?;
-            transaction.commit().map_err(open_error)
-        })?
+        write_row(database, KEY_ORIGIN, self)
     }
 }
 

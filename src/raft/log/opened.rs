@@ -45,6 +45,10 @@ impl<E: Env> OpenLog<E> {
         self.journal.write(&[]).map(drop)
     }
 
+    pub(crate) fn has_no_vote(&self) -> bool {
+        self.replay.head.vote.is_none()
+    }
+
     /// The last purged entry.
     pub(crate) fn purged(&self) -> Option<EntryId> {
         self.replay.head.purged

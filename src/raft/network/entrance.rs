@@ -58,7 +58,7 @@ impl<E: Env> Entrance<E> {
             Some(certificate) => certificate.check_node().map_err(|why| why.to_string()),
             None if caller.is_encrypted() => Err("the Raft port needs a node's certificate".into()),
             None if self.transport.mode() == Some(TlsMode::Require) => {
-                Err("the Raft port needs TLS; give the calling node --tls-cert and --tls-ca".into())
+                Err("the Raft port needs TLS; give the calling node --cluster-key, or --tls-cert and --tls-ca".into())
             }
             None => Ok(()),
         }

@@ -23,12 +23,13 @@ mod authorities;
 mod describe;
 mod files;
 mod flaws;
+pub(super) mod holder;
 mod identity;
 mod java;
 mod lists;
 mod material;
 mod offer;
-mod options;
+pub(super) mod options;
 pub(super) mod pem;
 mod secured;
 mod steady;
@@ -39,6 +40,7 @@ mod warnings;
 #[cfg(feature = "cli")]
 pub(crate) use self::files::pem_text;
 pub(crate) use self::files::read_pem;
+use self::holder::Holder;
 use self::material::{Clock, Material};
 use self::offer::Offer;
 use self::options::Texts;
@@ -61,6 +63,7 @@ pub(super) struct Tls {
     /// The hosts at which clients reach the node.
     advertised: Mutex<BTreeSet<String>>,
     clock: Arc<Clock>,
+    holder: Arc<Holder>,
     state: Mutex<State>,
     round: AtomicU64,
 }
@@ -84,7 +87,15 @@ impl Tls {
     ) -> Self {
         let env = env.clone();
         let clock = Arc::new(Clock(Box::new(move || env.wall_clock())));
-        let tried = (options.source)();
+        let mut seed = [0; 32];
+        for part in seed.chunks_mut(size_of::<u64>()).filter(|_| options.has_key()) {
+            part.copy_from_slice(&rt::random::<E>().to_le_bytes());
+        }
+        let mut subject = options.subject.clone().unwrap_or_default();
+        subject.hosts.extend(host.clone());
+        let (subject, issued) = (Mutex::new(subject), Mutex::default());
+        let holder = Arc::new(Holder { subject, issued, seed, clock: Arc::clone(&clock) });
+        let tried = (options.source)(&holder);
         let material =
             Offer::new(tried.clone(), &clock, host.as_deref(), java).whole().map(Arc::new);
         let state = Mutex::new(State { material, tried, failure: None });
@@ -94,6 +105,7 @@ impl Tls {
             java,
             advertised: Mutex::default(),
             clock,
+            holder,
             state,
             round: AtomicU64::new(0),
         }
@@ -140,7 +152,21 @@ impl Tls {
             .collect()
     }
 
+    pub(super) fn expiries(&self) -> Vec<String> {
+        let Ok(material) = self.material() else { return Vec::new() };
+        self.warnings(&material).iter().filter_map(Warning::expiry).collect()
+    }
+
+    fn warnings(&self, material: &Material) -> BTreeSet<Warning> {
+        Warning::all(material, &self.advertised.lock(), self.clock.0(), self.options.has_key())
+    }
+
     pub(super) fn advertise(&self, host: String) {
+        let is_nameable = self.options.has_key() && trust::name(&host).is_ok();
+        if is_nameable && self.holder.subject.lock().hosts.insert(host.clone()) {
+            // The node is starting, and its first caller must find the host in the certificate.
+            self.adopt((self.options.source)(&self.holder));
+        }
         self.advertised.lock().insert(host);
     }
 
@@ -158,8 +184,8 @@ impl Tls {
     }
 
     async fn read<E: Env>(&self, env: &E) -> Texts {
-        let source = Arc::clone(&self.options.source);
-        env.blocking(move || source()).await.unwrap_or_else(|error| Texts::of(Err(error)))
+        let (source, holder) = (Arc::clone(&self.options.source), Arc::clone(&self.holder));
+        env.blocking(move || source(&holder)).await.unwrap_or_else(|error| Texts::of(Err(error)))
     }
 
     /// Uses `texts`, as far as they are correct. Returns whether they are new.
@@ -207,7 +233,7 @@ impl Tls {
                 logged.clear();
             }
             if let Ok(material) = self.material() {
-                let all = Warning::all(&material, &self.advertised.lock(), self.clock.0());
+                let all = self.warnings(&material);
                 all.difference(&logged).for_each(Warning::log);
                 logged = all;
             }

@@ -3,10 +3,12 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::files::read_pem;
+use super::holder::{Holder, Subject};
 use crate::access::Secret;
-use crate::transport::TlsMode;
+use crate::transport::{NODE_UNIT, TlsMode};
 
 /// The texts of PEM files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,10 +32,10 @@ impl Pem {
 
 /// The result of one read. Each file may fail by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Texts {
-    pub(super) ca: Result<String, String>,
-    pub(super) identity: Result<Secret, String>,
-    pub(super) crl: Result<String, String>,
+pub(in crate::transport) struct Texts {
+    pub(in crate::transport) ca: Result<String, String>,
+    pub(in crate::transport) identity: Result<Secret, String>,
+    pub(in crate::transport) crl: Result<String, String>,
 }
 
 impl Texts {
@@ -59,7 +61,9 @@ impl Texts {
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct TlsOptions {
-    pub(super) source: Arc<dyn Fn() -> Texts + Send + Sync>,
+    pub(super) source: Arc<dyn Fn(&Holder) -> Texts + Send + Sync>,
+    /// The own certificate, if `source` issues it from a cluster's key.
+    pub(in crate::transport) subject: Option<Subject>,
     /// The mode of the Raft port.
     pub mode: TlsMode,
     /// The mode of the HTTP port, if it differs.
@@ -70,31 +74,65 @@ impl TlsOptions {
     /// Certificates that `source` returns. A node calls it twice a second, and a client before each
     /// connection. It may block.
     pub fn new(source: impl Fn() -> io::Result<Pem> + Send + Sync + 'static) -> Self {
-        Self::reading(move || Texts::of(source()))
+        Self::reading(move |_| Texts::of(source()))
     }
 
-    fn reading(source: impl Fn() -> Texts + Send + Sync + 'static) -> Self {
-        Self { source: Arc::new(source), mode: TlsMode::Require, http_mode: None }
+    pub(in crate::transport) fn reading(
+        source: impl Fn(&Holder) -> Texts + Send + Sync + 'static,
+    ) -> Self {
+        Self { source: Arc::new(source), subject: None, mode: TlsMode::Require, http_mode: None }
     }
 
     pub(in crate::transport) fn required(self) -> Self {
         Self { mode: TlsMode::Require, ..self }
     }
 
-    /// Certificates in files. The `identity` files together contain a certificate and its key.
+    pub(in crate::transport) const fn has_key(&self) -> bool {
+        self.subject.is_some()
+    }
+
+    /// Makes a cluster's key issue the certificate of the node `name`, for these `hosts`.
+    pub(crate) fn issuing_for(mut self, name: String, hosts: Vec<String>) -> Self {
+        if let Some(subject) = &mut self.subject {
+            (subject.name, subject.unit) = (name, NODE_UNIT.to_owned());
+            subject.hosts = hosts.into_iter().filter(|it| super::trust::name(it).is_ok()).collect();
+        }
+        self
+    }
+
+    /// Certificates in files. The `identity` files together contain a certificate and its key. Without
+    /// `crl`, a file `crl.pem` beside `ca` counts.
     pub fn from_files(ca: PathBuf, identity: Vec<PathBuf>, crl: Option<PathBuf>) -> Self {
-        Self::reading(move || {
+        let lists = revocations(&ca, crl);
+        Self::reading(move |_| {
             let own: Result<Vec<_>, _> = identity.iter().map(|path| read(path)).collect();
             Texts {
                 ca: read(&ca),
                 identity: own.map(|own| Secret::new(own.join("\n"))),
-                crl: crl.as_deref().map_or(Ok(String::new()), read_crl),
+                crl: lists(),
             }
         })
     }
 }
 
-fn read(path: &Path) -> Result<String, String> {
+/// Reads the lists in the file `named`, or in `crl.pem` beside `authority`. That file may be missing,
+/// but not after it was read: its loss would undo every revocation.
+pub(in crate::transport) fn revocations(
+    authority: &Path,
+    named: Option<PathBuf>,
+) -> impl Fn() -> Result<String, String> + use<> {
+    let is_expected = AtomicBool::new(named.is_some());
+    let path = named.unwrap_or_else(|| authority.with_file_name("crl.pem"));
+    move || {
+        let is_missing = || path.try_exists().is_ok_and(|exists| !exists);
+        if !is_expected.load(Ordering::Relaxed) && is_missing() {
+            return Ok(String::new());
+        }
+        read_crl(&path).inspect(|_| is_expected.store(true, Ordering::Relaxed))
+    }
+}
+
+pub(in crate::transport) fn read(path: &Path) -> Result<String, String> {
     read_pem(path).map_err(|error| error.to_string())
 }
 

@@ -11,7 +11,7 @@ use x509_cert::der::Decode;
 pub(crate) const BEGIN: &str = "-----BEGIN ";
 
 pub(super) const OTHER_FORMATS: &str =
-    "docs/security.md shows how to convert DER, PKCS#12, JKS and other files";
+    "docs/operations/certificates.md shows how to convert DER, PKCS#12, JKS and other files";
 
 const DAMAGED: &str = "the PEM text is damaged or incomplete, or has a key with a password; each \
     BEGIN and END marker needs a line of its own, without indentation or a byte order mark";

@@ -23,19 +23,17 @@ pub(super) enum Warning {
 }
 
 impl Warning {
-    /// The warnings about `material` at `now`, for a node that advertises `hosts`.
+    /// The warnings about `material` at `now`, for a node that advertises `hosts`. A node that
+    /// `renews` its own certificate needs no warning of its end.
     pub(super) fn all(
         material: &Material,
         hosts: &BTreeSet<String>,
         now: Duration,
+        renews: bool,
     ) -> BTreeSet<Self> {
         let (trust, authorities) = (&material.trust, &material.trust.authorities);
-        let ends_soon = |it: &&Certificate| {
-            let notice =
-                (it.not_after.saturating_sub(it.not_before) / 3).clamp(NOTICE_MIN, NOTICE_MAX);
-            it.not_after.checked_sub(now).is_some_and(|left| left <= notice)
-        };
-        let ending = material.chain().iter().chain(authorities.certificates()).filter(ends_soon);
+        let own = material.chain().iter().filter(|_| !renews);
+        let ending = own.chain(authorities.certificates()).filter(|it| it.ends_soon(now));
         let mut all: BTreeSet<_> = ending
             .map(|it| Self::Expiry { subject: it.subject.clone(), expiry: it.expiry() })
             .collect();
@@ -48,6 +46,12 @@ impl Warning {
             hosts.iter().filter_map(|it| material.check_host(it).err()).map(|it| Self::Host(it.0)),
         );
         all
+    }
+
+    /// The text for the node's health, if this is about an expiry.
+    pub(super) fn expiry(&self) -> Option<String> {
+        let Self::Expiry { subject, expiry } = self else { return None };
+        Some(format!("the certificate {subject:?} expires at {expiry}; replace its file"))
     }
 
     pub(super) fn log(&self) {
@@ -75,5 +79,14 @@ impl Warning {
                 );
             }
         }
+    }
+}
+
+impl Certificate {
+    /// Whether it is still valid at `now`, but should be replaced.
+    pub(crate) fn ends_soon(&self, now: Duration) -> bool {
+        let lifetime = self.not_after.saturating_sub(self.not_before);
+        let notice = (lifetime / 3).clamp(NOTICE_MIN, NOTICE_MAX);
+        self.not_after.checked_sub(now).is_some_and(|left| left <= notice)
     }
 }

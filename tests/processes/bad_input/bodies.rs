@@ -96,7 +96,7 @@ fn a_body_that_is_too_large_is_refused() {
         assert_problem(&endpoint.send(addr, large.clone()), 413, "body_too_large");
 
         let head = format!(
-            "{} {} HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\n",
+            "{} {} HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n",
             endpoint.method, endpoint.path
         );
         let chunked = format!(
@@ -232,7 +232,8 @@ fn a_body_that_breaks_off_is_no_write() {
     let addr = shared.follower();
     let name = fresh_name("broken");
     let body = json!({"name": name}).to_string();
-    let head = "POST /create_topic HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\n";
+    let head =
+        "POST /create_topic HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n";
     let sent = [
         format!("{head}content-length: {}\r\n\r\n{body}", body.len() + 1),
         format!("{head}transfer-encoding: chunked\r\n\r\n{:x}\r\n{body}", body.len() + 1),

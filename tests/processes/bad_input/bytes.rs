@@ -16,19 +16,19 @@ fn a_head_that_is_no_http_is_refused_or_cut_off() {
     let many: Vec<_> = (0..500).map(|number| format!("x-{number}: y\r\n")).collect();
     let many = many.concat();
     let heads = [
-        format!("GET /cluster HTTP/1.1\r\nhost: x\r\nlong: {long}\r\n\r\n"),
-        format!("GET /cluster HTTP/1.1\r\nhost: x\r\n{long}: long\r\n\r\n"),
-        format!("GET /{long} HTTP/1.1\r\nhost: x\r\n\r\n"),
-        format!("GET /cluster HTTP/1.1\r\nhost: x\r\n{many}\r\n"),
+        format!("GET /cluster HTTP/1.1\r\nhost: localhost\r\nlong: {long}\r\n\r\n"),
+        format!("GET /cluster HTTP/1.1\r\nhost: localhost\r\n{long}: long\r\n\r\n"),
+        format!("GET /{long} HTTP/1.1\r\nhost: localhost\r\n\r\n"),
+        format!("GET /cluster HTTP/1.1\r\nhost: localhost\r\n{many}\r\n"),
         "GET /cluster HTTP/9.9\r\n\r\n".to_owned(),
         "GET  HTTP/1.1\r\n\r\n".to_owned(),
         "\r\n\r\n\0\0\0\0\r\n\r\n".to_owned(),
         "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_owned(),
         "GET /cluster HTTP/1.1\r\nno colon\r\n\r\n".to_owned(),
-        "POST /create_topic HTTP/1.1\r\nhost: x\r\ncontent-length: -1\r\n\r\n{}".to_owned(),
-        "POST /create_topic HTTP/1.1\r\nhost: x\r\ncontent-length: 1\r\ncontent-length: 2\r\n\r\n{}".to_owned(),
-        "POST /create_topic HTTP/1.1\r\nhost: x\r\ncontent-length: 99999999999999999999999\r\n\r\n{}".to_owned(),
-        "POST /create_topic HTTP/1.1\r\nhost: x\r\ntransfer-encoding: nonsense\r\n\r\n{}".to_owned(),
+        "POST /create_topic HTTP/1.1\r\nhost: localhost\r\ncontent-length: -1\r\n\r\n{}".to_owned(),
+        "POST /create_topic HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1\r\ncontent-length: 2\r\n\r\n{}".to_owned(),
+        "POST /create_topic HTTP/1.1\r\nhost: localhost\r\ncontent-length: 99999999999999999999999\r\n\r\n{}".to_owned(),
+        "POST /create_topic HTTP/1.1\r\nhost: localhost\r\ntransfer-encoding: nonsense\r\n\r\n{}".to_owned(),
     ];
     for addr in shared.cluster().addrs() {
         for head in &heads {
@@ -58,7 +58,7 @@ fn a_head_that_cannot_be_read_is_refused_with_a_problem() {
         ("GET /cluster HTTP/1.1\r\nno colon".to_owned(), 400, "malformed_head"),
         ("POST /create_topic HTTP/1.1\r\ncontent-length: -1".to_owned(), 400, "malformed_head"),
     ] {
-        let head = format!("{start}\r\nhost: x\r\n\r\n");
+        let head = format!("{start}\r\nhost: localhost\r\n\r\n");
         assert_problem(&exchange(addr, head.as_bytes()), status, code);
         let mut used = Connection::open(addr, PATIENCE).expect("a connection");
         assert_eq!(used.send(&Request::get("/healthz")).expect("an answer").status, 200);

@@ -21,24 +21,24 @@ fn a_request_has_one_host() {
     for line in paths {
         for (version, hosts) in [
             ("1.1", ""),
-            ("1.1", "host: x\r\nhost: x\r\n"),
-            ("1.1", "host: x\r\nhost: y\r\n"),
+            ("1.1", "host: localhost\r\nhost: localhost\r\n"),
+            ("1.1", "host: localhost\r\nhost: y\r\n"),
             ("1.1", "host: a b\r\n"),
             ("1.1", "host: user@x\r\n"),
-            ("1.0", "host: x\r\nhost: y\r\n"),
+            ("1.0", "host: localhost\r\nhost: y\r\n"),
         ] {
             let answer = exchange(addr, format!("{line} HTTP/{version}\r\n{hosts}\r\n").as_bytes());
             assert_problem(&answer, 400, "invalid_host");
         }
     }
-    for hosts in ["", "host: x\r\nHost: x\r\n"] {
+    for hosts in ["", "host: localhost\r\nHost: localhost\r\n"] {
         let request = format!("POST /create_topic HTTP/1.1\r\n{hosts}{post}");
         assert_problem(&exchange(addr, request.as_bytes()), 400, "invalid_host");
     }
     for (version, hosts) in [
         ("1.0", ""),
-        ("1.0", "host: x\r\n"),
-        ("1.1", "host: x\r\n"),
+        ("1.0", "host: localhost\r\n"),
+        ("1.1", "host: localhost\r\n"),
         ("1.1", "host: [::1]:5011\r\n"),
         ("1.1", "host:\r\n"),
     ] {

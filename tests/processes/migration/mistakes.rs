@@ -65,7 +65,7 @@ fn a_malformed_setting_stops_a_new_node_and_a_takeover_but_no_member() {
 #[ignore = "tier 2"]
 fn a_setting_keeps_its_value_when_its_line_becomes_malformed() {
     let mut pair = Pair::new(1, "");
-    pair.run("kafka takeover", 0, "leading");
+    pair.run("kafka takeover --yes", 0, "leading");
     for (value, count) in [("false", 2), ("false # never", 3)] {
         let lines = format!("{FILE}delete.topic.enable={value}\nnum.partitions={count}");
         std::fs::write(pair.cluster.directory.path().join("file"), lines).unwrap();
@@ -98,7 +98,7 @@ fn a_wrong_address_is_named_at_a_follower_and_at_the_leader() {
 #[ignore = "tier 2"]
 fn a_rival_is_named_in_the_own_epoch_and_in_an_earlier_one() {
     let mut pair = Pair::new(1, "");
-    pair.run("kafka takeover", 0, "leading");
+    pair.run("kafka takeover --yes", 0, "leading");
     pair.cluster.kill(1);
     pair.kafka.script().lead(1_000);
     pair.start(1, "");

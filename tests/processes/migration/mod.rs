@@ -259,7 +259,7 @@ fn a_takeover_outlives_the_asked_leader_and_keeps_the_controllers_settings() {
     pair.run("brokers can-stop 1", 1, "not_in_control");
     pair.kafka.script().is_idle = true;
     let leader = pair.cluster.leader();
-    let command = pair.spawn("kafka takeover", leader);
+    let command = pair.spawn("kafka takeover --yes", leader);
     pair.reaches("phase", &json!("sealing"));
     pair.cluster.kill(leader);
     pair.kafka.script().is_idle = false;
@@ -299,19 +299,20 @@ fn a_takeover_outlives_the_asked_leader_and_keeps_the_controllers_settings() {
 fn a_takeover_that_waits_is_reported_and_one_that_falls_back_fails() {
     let pair = Pair::new(1, "");
     pair.kafka.script().is_idle = true;
-    let command = pair.spawn("kafka takeover", 1);
+    let command = pair.spawn("kafka takeover --yes", 1);
     pair.reports("unfinished_switch");
     pair.kafka.script().lead(1_000);
     ends(command, 1, "the takeover fell back");
     pair.run("kafka status", 0, "the last takeover fell back");
-    pair.run("kafka takeover --timeout=1", 1, "the outcome is unknown");
+    pair.run("kafka takeover --yes --timeout=1", 1, "the outcome is unknown");
 }
 
 #[test]
 #[ignore = "tier 2"]
 fn a_signpost_is_needed_until_the_brokers_name_the_nodes() {
     let pair = Pair::new(1, "");
-    pair.run("kafka takeover", 0, "Keep the old controllers running");
+    pair.run("kafka takeover", 1, "Without a terminal, confirm it with --yes");
+    pair.run("kafka takeover --yes", 0, "Keep the old controllers running");
     pair.reaches("controllers/0/assumedFor", &json!([1]));
     pair.run("kafka status", 0, "A need is assumed");
     pair.configure(&format!("controller.quorum.voters=100@{}", pair.kafka.addr));
@@ -339,7 +340,7 @@ fn a_signpost_is_needed_until_the_brokers_name_the_nodes() {
 #[ignore = "tier 2"]
 fn a_freeze_is_lifted_only_if_confirmed_and_the_export_is_unused() {
     let mut pair = Pair::new(1, "");
-    pair.run("kafka takeover", 0, "leading");
+    pair.run("kafka takeover --yes", 0, "leading");
     assert_eq!(pair.freeze().expect(200)["turn"], pair.freeze().expect(200)["turn"]);
     pair.start(1, "");
     pair.run("health", 1, "the cluster is frozen");
@@ -359,7 +360,7 @@ fn a_freeze_is_lifted_only_if_confirmed_and_the_export_is_unused() {
 #[ignore = "tier 2"]
 fn a_restored_cluster_is_confirmed_unless_kafka_leads() {
     let mut pair = Pair::new(1, "");
-    pair.run("kafka takeover", 0, "leading");
+    pair.run("kafka takeover --yes", 0, "leading");
     pair.run("backup monday", 0, "");
     pair.cluster.kill(1);
     std::fs::remove_dir_all(&pair.cluster.node(1).data).unwrap();

@@ -147,10 +147,11 @@ fn the_own_intermediate_counts_for_the_warning_and_the_metric() {
     let earlier = read(&cluster, "crl.pem");
     append(&cluster, "crl.pem", &issue("root", None, None, [0, 1]).revoke(&middle));
     wait_for_log(&cluster, ["cannot reload", "no valid signature"]);
-    sign_in(&cluster, "node-1", "ca").unwrap();
+    super::authority_apart(&cluster);
+    sign_in(&cluster, "node-1", "apart/ca").unwrap();
     write(&cluster, "crl.pem", &(earlier + &root.revoke(&middle)));
     wait_for_log(&cluster, ["own certificate is not valid", "is revoked"]);
-    assert!(sign_in(&cluster, "node-1", "ca").unwrap_err().contains("is revoked"));
+    assert!(sign_in(&cluster, "node-1", "apart/ca").unwrap_err().contains("is revoked"));
 }
 
 #[test]

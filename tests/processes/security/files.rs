@@ -9,7 +9,7 @@ use crate::procedure::succeeds;
 const PKI: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/security/pki");
 
 /// The page that lists the commands for conversions.
-const MANUAL: &str = "docs/security.md";
+const MANUAL: &str = "docs/operations/certificates.md";
 
 fn link_pki(cluster: &Cluster) {
     std::os::unix::fs::symlink(PKI, file(cluster, "pki")).unwrap();

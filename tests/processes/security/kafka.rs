@@ -203,17 +203,44 @@ fn calls_of_controllers_and_tokens() -> [(Call, i8); 7] {
     ]
 }
 
+/// A request of every kind that a node serves.
+fn all_calls() -> Vec<(Call, i8)> {
+    let calls: Vec<_> = calls().into_iter().chain(calls_of_controllers_and_tokens()).collect();
+    assert_eq!(
+        calls.iter().map(|(call, _)| call.key).collect::<BTreeSet<_>>(),
+        APIS.iter().map(|api| api.key).collect()
+    );
+    calls
+}
+
+/// Sends every request as a stranger, with the certificate `foreign` of another authority, and as the
+/// client `known`, which has no ACL.
+pub(crate) fn assert_closed(cluster: &Cluster, foreign: &str, known: &str) {
+    let strangers =
+        [Transport::default(), transport(cluster, None), transport(cluster, Some(foreign))];
+    for (call, need) in all_calls().iter().filter(|(_, need)| *need != 0) {
+        for stranger in &strangers {
+            assert_eq!(send(cluster, stranger, call).0, Outcome::Closed, "{}", call.key);
+        }
+        let (outcome, answer) = send(cluster, &transport(cluster, Some(known)), call);
+        let expected = if *need == acl::ANY { Outcome::Served } else { Outcome::Forbidden };
+        assert_eq!(outcome, expected, "{}: {answer}", call.key);
+    }
+}
+
+/// Whether the client `name` may fetch the metadata, with its secrets.
+pub(crate) fn may_read_the_log(cluster: &Cluster, name: &str) -> bool {
+    let fetch = call(&quorum::FetchRequest::default());
+    send(cluster, &transport(cluster, Some(name)), &fetch).0 == Outcome::Served
+}
+
 #[test]
 #[ignore = "tier 2"]
 fn every_request_needs_its_acl() {
     let cluster = single(&words(
         "--kafka-authorizer --kafka-super-users=User:root --kafka-ssl-principal-mapping-rules=RULE:^CN=([^,]+),.*$/$1/",
     ));
-    let calls: Vec<_> = calls().into_iter().chain(calls_of_controllers_and_tokens()).collect();
-    assert_eq!(
-        calls.iter().map(|(call, _)| call.key).collect::<BTreeSet<_>>(),
-        APIS.iter().map(|api| api.key).collect()
-    );
+    let calls = all_calls();
     let users = [
         ("root", None),
         ("stranger", Some(vec![])),
@@ -224,7 +251,7 @@ fn every_request_needs_its_acl() {
         ("creator", Some(vec![acl::CREATE])),
     ];
     for (name, operations) in &users {
-        succeeds(&cluster, &["cert", "client", name, "--role", "admin"]);
+        succeeds(&cluster, &["cert", "client", name]);
         // The first operation implies the second one.
         if let Some(operation) = operations.iter().flatten().next() {
             let (_, answer) = send(

@@ -4,6 +4,7 @@
 
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 
 use yakt::env::TokioEnv;
@@ -12,26 +13,29 @@ use yakt::transport::TlsOptions;
 use yakt::transport::authority::{Authority, Key, Validity};
 
 use crate::client::Request;
-use crate::cluster::{Cluster, wait_for};
+use crate::cluster::{Cluster, Process, voters, wait_for};
 use crate::procedure::{self, refuses, succeeds};
 use crate::{busy_disk, scratch_dir, yakt};
 
 mod authorities;
 mod files;
 mod history;
-mod kafka;
+pub(crate) mod kafka;
+mod key;
 mod listener;
+pub(crate) mod load;
 mod properties;
 mod revocation;
-mod routes;
+pub(crate) mod routes;
 
-const ADMIN: [&str; 2] = ["--tls-ca=ca.pem", "--token-file=admin.token"];
+pub(crate) const KEY: [&str; 1] = ["--cluster-key=cluster.key"];
+pub(crate) const ADMIN: [&str; 2] = ["--tls-ca=ca.pem", "--token-file=admin.token"];
 
-fn words(line: &str) -> Vec<&str> {
+pub(crate) fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()
 }
 
-fn file(cluster: &Cluster, name: &str) -> PathBuf {
+pub(crate) fn file(cluster: &Cluster, name: &str) -> PathBuf {
     cluster.directory.path().join(name)
 }
 
@@ -70,7 +74,7 @@ fn single(flags: &[&str]) -> Cluster {
 }
 
 /// The output of the command `line` about node 1.
-fn attempt(cluster: &Cluster, line: &str, flags: &[&str]) -> Result<String, String> {
+pub(crate) fn attempt(cluster: &Cluster, line: &str, flags: &[&str]) -> Result<String, String> {
     let mut command = procedure::yakt(cluster, &words(line));
     let output =
         busy_disk::output(command.args(flags).env("YAKT_ADDR", cluster.node(1).http.to_string()));
@@ -78,13 +82,38 @@ fn attempt(cluster: &Cluster, line: &str, flags: &[&str]) -> Result<String, Stri
     if output.status.success() { Ok(text) } else { Err(text) }
 }
 
+/// Waits until the cluster is healthy, and has `count` voters. Returns the output of `health`.
+pub(crate) fn wait_for_voters(cluster: &Cluster, flags: &[&str], count: usize) -> String {
+    wait_for("all nodes are healthy voters", || {
+        let status = attempt(cluster, "status --json", flags).ok()?;
+        (voters(&serde_json::from_str(&status).ok()?).len() == count).then_some(())?;
+        attempt(cluster, "health", flags).ok()
+    })
+}
+
+/// The output of `command`, which must exit because of its settings.
+pub(crate) fn exits(cluster: &Cluster, mut command: Command) -> String {
+    let log = file(cluster, "refusal.log");
+    std::fs::write(&log, "").unwrap();
+    let mut process = Process::start(&mut command, &log);
+    assert_eq!(process.wait().code(), Some(2), "{command:?}: {}", process.log());
+    process.log()
+}
+
 fn admin(cluster: &Cluster, line: &str) -> String {
     attempt(cluster, line, &ADMIN).unwrap().trim().to_owned()
 }
 
-fn tls(cluster: &Cluster, identity: Option<&str>) -> TlsOptions {
+pub(crate) fn tls(cluster: &Cluster, identity: Option<&str>) -> TlsOptions {
     let identity = identity.map(|name| file(cluster, &format!("{name}.pem")));
     TlsOptions::from_files(file(cluster, "ca.pem"), Vec::from_iter(identity), None)
+}
+
+/// The flag of a client that does not read the nodes' `crl.pem`.
+fn authority_apart(cluster: &Cluster) -> &'static str {
+    std::fs::create_dir(file(cluster, "apart")).unwrap();
+    std::os::unix::fs::symlink("../ca.pem", file(cluster, "apart/ca.pem")).unwrap();
+    "--tls-ca=apart/ca.pem"
 }
 
 fn transport(cluster: &Cluster, identity: Option<&str>) -> Transport {
@@ -158,7 +187,8 @@ fn no_handling_of_the_list_undoes_a_revocation() {
     let cluster = single(&[]);
     let read = |name: &str| std::fs::read_to_string(file(&cluster, name)).unwrap();
     let write = |name: &str, text: String| std::fs::write(file(&cluster, name), text).unwrap();
-    let as_bob = || attempt(&cluster, "topics list", &[ADMIN[0], "--tls-cert=bob.pem"]);
+    let apart = authority_apart(&cluster);
+    let as_bob = || attempt(&cluster, "topics list", &[apart, "--tls-cert=bob.pem"]);
     for line in ["cert client bob --role read", "cert ca --dir copy"] {
         succeeds(&cluster, &words(line));
     }
@@ -172,7 +202,7 @@ fn no_handling_of_the_list_undoes_a_revocation() {
     as_bob().unwrap();
     let both = [read("crl.pem").trim().to_owned(), read("copy/crl.pem")];
     write("crl.pem", both.concat());
-    let said = wait_for("health fails", || attempt(&cluster, "health", &ADMIN).err());
+    let said = wait_for("health fails", || attempt(&cluster, "health", &[apart, ADMIN[1]]).err());
     assert!(said.contains("needs a line of its own"), "{said}");
     write("crl.pem", both.join("\n"));
     assert!(wait_for("bob is refused", || as_bob().err()).contains("revoked"));
@@ -261,7 +291,8 @@ fn a_running_cluster_turns_on_tls_and_replaces_its_authority() {
     );
     cluster.terminate(2);
     let mut open = cluster.command(2);
-    open.current_dir(cluster.directory.path()).args(words("--tls-cert=node-2.pem --tls-ca=ca.pem"));
+    open.current_dir(cluster.directory.path());
+    open.args(words("--tls-cert=node-2.pem --tls-ca=ca.pem --insecure"));
     cluster.run(2, open);
     wait_for("the open node is named", || {
         attempt(&cluster, "health", &ADMIN).err().filter(|said| said.contains("as an admin: 2"))
@@ -269,16 +300,4 @@ fn a_running_cluster_turns_on_tls_and_replaces_its_authority() {
     // A secured node that refuses this command still runs.
     cluster.kill(3);
     refuses(&cluster, &["recover", "--yes", "node-3"], "may still run");
-}
-
-#[test]
-#[ignore = "tier 2"]
-fn a_node_beyond_loopback_warns_without_tls() {
-    let mut cluster = Cluster::plan(yakt(), scratch_dir(), 1);
-    let mut command = cluster.command(1);
-    command.arg(format!("--http=0.0.0.0:{}", cluster.node(1).http.port()));
-    cluster.run(1, command);
-    cluster.wait_until_ready(1);
-    let log = cluster.node(1).log();
-    assert!(log.lines().any(|line| line.contains("WARN") && line.contains("TLS")), "{log}");
 }

@@ -141,7 +141,7 @@ fn a_change_that_waits_for_a_leader_ends_with_its_certificate() {
 #[test]
 #[ignore = "tier 2"]
 fn a_kafka_connection_ends_with_its_password_or_certificate() {
-    let cluster = single(&[]);
+    let cluster = single(&["--kafka-authorizer=false"]);
     succeeds(&cluster, &words("cert client bob --role read"));
     std::fs::write(file(&cluster, "password"), "secret").unwrap();
     admin(&cluster, "kafka users set alice --password-file password");

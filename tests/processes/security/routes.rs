@@ -22,7 +22,7 @@ const ROLES: [&str; 4] = ["read", "write", "broker:7", "admin"];
 const OPEN: &str = "/ /console/{file} /healthz /readyz";
 
 const READ: &str = "/broker_mgmt/{previous_offset} /client_mgmt/{previous_offset} /cluster /cluster/caller \
-    /cluster/elections /cluster/watch /describe_brokers /describe_configs /describe_health /describe_kafka \
+    /cluster/checks /cluster/elections /cluster/watch /describe_brokers /describe_configs /describe_health /describe_kafka \
     /describe_topic/{topic} /docs /get_active_brokers /get_broker_by_id/{broker_id} /get_brokers /get_features \
     /get_history /get_partitions /get_producers /get_reassignments /get_topic_by_name/{topic_name} /get_topics /metrics \
     /can_stop_brokers /describe_guard_rails /get_jobs /describe_disks /describe_healing \
@@ -36,14 +36,14 @@ const BROKER: &str = "/allocate_producer_ids /alter_partition /broker_heartbeat 
     /unregister_broker/{broker_id} /update_broker";
 
 /// A route that is in no list is only for admins.
-fn may(role: Option<&str>, path: &str) -> bool {
+fn may(role: Option<&str>, method: &str, path: &str) -> bool {
     let is_in = |list: &str| words(list).contains(&path);
     match role {
         None => is_in(OPEN),
         Some(role) => {
             role == "admin"
                 || is_in(OPEN)
-                || is_in(READ)
+                || (is_in(READ) && (method, path) != ("POST", "/cluster/checks"))
                 || (role == "write" && is_in(WRITE))
                 || (role == "broker:7" && is_in(BROKER))
         }
@@ -77,6 +77,54 @@ fn ask(
     }
 }
 
+/// Each route of the API, and an unknown one: the method, the pattern, and a harmless path.
+fn all_routes() -> Vec<(String, String, String)> {
+    let api: Value =
+        serde_json::from_str(include_str!("../../../src/kraft/http/openapi.json")).unwrap();
+    let mut routes = vec![("GET".to_owned(), "/unknown".to_owned(), "/unknown".to_owned())];
+    for (route, methods) in api["paths"].as_object().unwrap() {
+        for method in methods.as_object().unwrap().keys() {
+            let parts = route.split('/').map(|part| if part.starts_with('{') { "7" } else { part });
+            let query = if method == "get" { "" } else { "?validateOnly=true" };
+            let path = parts.collect::<Vec<_>>().join("/") + query;
+            routes.push((method.to_uppercase(), route.clone(), path));
+        }
+    }
+    assert!(routes.len() > 50);
+    routes
+}
+
+fn assert_rights(cluster: &Cluster, role: Option<&str>, credentials: &Credentials) {
+    for (method, route, path) in all_routes() {
+        let (status, answer) = ask(cluster, credentials, &method, &path, &Value::Null);
+        let refusal =
+            (!may(role, &method, &route)).then_some(if role.is_some() { 403 } else { 401 });
+        let is_unknown = route == "/unknown" && role.is_some() && status == 404;
+        assert!(
+            is_unknown || Some(status).filter(|it| [401, 403].contains(it)) == refusal,
+            "{role:?} {method} {path}: {status} {answer}"
+        );
+    }
+}
+
+/// Asks every route without TLS, without credentials, and with the certificate `foreign` of another
+/// authority.
+pub(crate) fn assert_closed(cluster: &Cluster, foreign: &str) {
+    let [plain, anonymous, foreign] =
+        [None, Some(tls(cluster, None)), Some(tls(cluster, Some(foreign)))]
+            .map(|tls| Credentials::new(&TokioEnv, None, tls).unwrap());
+    assert_rights(cluster, None, &anonymous);
+    for (method, route, path) in all_routes() {
+        for (credentials, code) in [(&plain, "tls_required"), (&foreign, "invalid_certificate")] {
+            let (_, answer) = ask(cluster, credentials, &method, &path, &Value::Null);
+            assert!(
+                answer["code"] == code || may(None, &method, &route),
+                "{method} {path}: {answer}"
+            );
+        }
+    }
+}
+
 #[test]
 #[ignore = "tier 2"]
 fn every_route_admits_exactly_its_roles() {
@@ -94,30 +142,9 @@ fn every_route_admits_exactly_its_roles() {
             (Some(role), credentials(None, Some(name))),
         ]);
     }
-    let (_, api) = ask(&cluster, &callers[1].1, "GET", "/openapi.json", &Value::Null);
-    let paths = api["paths"].as_object().unwrap().iter();
-    let routes = paths.flat_map(|(path, methods)| {
-        methods.as_object().unwrap().keys().map(move |it| (it.to_uppercase(), path.as_str()))
-    });
-    let routes: Vec<_> = routes.chain([("GET".to_owned(), "/unknown")]).collect();
-    assert!(routes.len() > 50);
-    let check = |(role, credentials): &(Option<&str>, Credentials)| {
-        for (method, route) in &routes {
-            let parts = route.split('/').map(|part| if part.starts_with('{') { "7" } else { part });
-            let query = if method == "GET" { "" } else { "?validateOnly=true" };
-            let path = parts.collect::<Vec<_>>().join("/") + query;
-            let (status, answer) = ask(&cluster, credentials, method, &path, &Value::Null);
-            let refusal = (!may(*role, route)).then_some(if role.is_some() { 403 } else { 401 });
-            let is_unknown = *route == "/unknown" && role.is_some() && status == 404;
-            assert!(
-                is_unknown || Some(status).filter(|it| [401, 403].contains(it)) == refusal,
-                "{role:?} {method} {path}: {status} {answer}"
-            );
-        }
-    };
     std::thread::scope(|scope| {
-        for caller in &callers {
-            scope.spawn(|| check(caller));
+        for (role, credentials) in &callers {
+            scope.spawn(|| assert_rights(&cluster, *role, credentials));
         }
     });
 

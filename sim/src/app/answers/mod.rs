@@ -145,6 +145,15 @@ pub(super) fn calls<'a>(
                 StatusCode::OK | UNREADABLE if OLD_PROGRAM.excuses(is_mixed) => Told::Unknown,
                 StatusCode::BAD_REQUEST if OLD_PROGRAM.excuses(is_mixed) => Told::Refused,
                 StatusCode::PAYLOAD_TOO_LARGE => Told::Refused,
+                // Only an admin may send that, and a strategy may generate it for any caller.
+                StatusCode::FORBIDDEN
+                    if answer.body["detail"]
+                        .as_str()
+                        .unwrap_or_default()
+                        .ends_with("result of an effect") =>
+                {
+                    Told::Refused
+                }
                 _ if answer.body["code"] == "idempotency_key_reused" => Told::KeyReused,
                 _ => {
                     let why = format!("the request is valid: {}", brief(&answer.body));

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use axum::Router;
 use serde_json::Value;
 use yakt::app::{EventPosition, Events, event_router};
+use yakt::internal::app::is_shown;
 use yakt::internal::machine::Inspect;
 use yakt::node::Node;
 use yakt::remote::{ClientError, Subscription};
 
-use super::callers::{id_of, remote};
+use super::callers::{ANONYMOUS, id_of, remote};
 use super::mistake::{Checked, Mistake, guarded};
 use super::values::{received, sent};
 use crate::check::judge::machine;
@@ -59,8 +60,9 @@ impl<A: Events> EventView for EventsOf<A> {
     fn after(&self, state: &dyn Inspect, count: u64, caller: &str) -> Checked<Vec<Published>> {
         let new = machine::<A>(state).events().iter().filter(|(it, _)| it.number() > count);
         new.map(|(position, event)| {
-            let is_shown = guarded("`may_see`", || A::may_see(&id_of(caller), event))?;
-            Ok((position, Some(received(event)?).filter(|_| is_shown)))
+            let is_shown = guarded("`may_see`", || is_shown::<A>(&id_of(caller), event))?;
+            // Without a rule, the subscriber becomes an admin.
+            Ok((position, Some(received(event)?).filter(|_| is_shown != Some(false))))
         })
         .collect()
     }
@@ -72,14 +74,28 @@ impl<A: Events> EventView for EventsOf<A> {
 
     fn subscribe(&self, client: Subscriber<'_>, after: EventPosition) -> Box<dyn EventStream> {
         let (env, addrs, name) = client;
-        Box::new(remote::<A>(env, addrs, name).events(Some(after)))
+        let [own, of_admin] = [name, ANONYMOUS]
+            .map(|name| remote::<A>(env.clone(), addrs.clone(), name).events(Some(after)));
+        Box::new(Streams { own, of_admin: Some(of_admin) })
     }
 }
 
-impl<A: Events> EventStream for Subscription<A> {
+/// A stream, and the one that replaces it if the service shows its events only to admins.
+struct Streams<A: Events> {
+    own: Subscription<A>,
+    of_admin: Option<Subscription<A>>,
+}
+
+impl<A: Events> EventStream for Streams<A> {
     fn next_json(&mut self) -> Pinned<'_, Result<(EventPosition, Value), ClientError>> {
         Box::pin(async move {
-            let (position, event) = self.next().await?;
+            let mut next = self.own.next().await;
+            let is_forbidden = next.as_ref().is_err_and(|it| it.code() == Some("forbidden"));
+            if let Some(of_admin) = self.of_admin.take_if(|_| is_forbidden) {
+                self.own = of_admin;
+                next = self.own.next().await;
+            }
+            let (position, event) = next?;
             Ok((position, sent(&event).unwrap_or_else(Mistake::raise)))
         })
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use hmac::{Hmac, Mac};
 use sha2::Sha512;
 use yakt::access::Secret;
+use yakt::internal::kafka::KafkaOptions;
 use yakt::internal::kafka::protocol::security::ScramUpsertion;
-use yakt::internal::kafka::{Authorizer, KafkaOptions};
 use yakt::transport::authority::{Authority, Key, Validity};
 use yakt::transport::{NODE_UNIT, Pem, TlsMode, TlsOptions};
 
@@ -70,12 +70,9 @@ impl Setup {
         options.token_secret = self.has_tokens.then(|| Secret::new(TOKEN_SECRET.to_owned()));
         options.principal_rules =
             "RULE:^CN=(?<name>[^,]+),.*$/${name}/L".parse().expect("a legal rule");
-        options.authorizer = self.allows_without_acl.map(|allows| {
-            let mut authorizer = Authorizer::default();
-            authorizer.super_users = SUPER_USERS.map(str::to_owned).into();
-            authorizer.allows_without_acl = allows;
-            authorizer
-        });
+        options.authorizes = Some(self.allows_without_acl.is_some());
+        options.authorizer.super_users = SUPER_USERS.map(str::to_owned).into();
+        options.authorizer.allows_without_acl = self.allows_without_acl.unwrap_or(false);
     }
 }
 

@@ -87,6 +87,10 @@ impl Interface {
         &self.host
     }
 
+    pub(crate) fn has_strangers(&self) -> bool {
+        self.net.state.lock().has_strangers
+    }
+
     fn is_exhausted(&self) -> bool {
         self.net.with(|state, _| state.topology.exhausted.contains(&self.host))
     }

@@ -135,6 +135,8 @@ struct NetState {
     wake: Vec<Waker>,
     id_last: u64,
     stalled_writes: u64,
+    /// Whether the hosts count as separate machines. Otherwise they need no security, as on loopback.
+    has_strangers: bool,
 }
 
 impl Network {
@@ -158,8 +160,15 @@ impl Network {
                 wake: Vec::new(),
                 id_last: 0,
                 stalled_writes: 0,
+                has_strangers: false,
             })),
         }
+    }
+
+    /// From now on, every address is beyond loopback, so a node without security does not start.
+    #[cfg(feature = "metadata")]
+    pub(crate) fn admit_strangers(&self) {
+        self.state.lock().has_strangers = true;
     }
 
     /// Runs `act` on the state at the present time, then wakes the affected tasks.

@@ -181,7 +181,7 @@ impl Flags {
 
 /// The value in `options` of the flag `key`, if the file of `--kafka-properties` can set it.
 pub(super) fn effective(options: &KafkaOptions, key: &str) -> Option<String> {
-    let authorizer = options.authorizer.as_ref();
+    let authorizer = Some(&options.authorizer).filter(|_| options.authorizes == Some(true));
     Some(match key {
         "kafka-listener-name" => options.listener_name.to_string(),
         "kafka-session-timeout" => u32::from(options.session_timeout).to_string(),

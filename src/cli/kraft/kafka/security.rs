@@ -17,14 +17,24 @@ use crate::kraft::kafka::{
 use crate::kraft::metadata::ListenerName;
 use crate::transport::TlsMode;
 
+const NO_AUTHORIZER: &str =
+    "super users and the rule for missing ACLs have no effect without --kafka-authorizer";
+
 /// The flags about the callers of the listener.
 #[derive(clap::Args)]
 #[command(next_help_heading = "Kafka")]
 pub(in crate::cli) struct Security {
     /// The use of TLS on the port of --kafka [default: --tls-mode]
-    #[arg(long = "kafka-tls-mode", id = "kafka_tls_mode", value_name = "MODE", requires_all = ["kafka", "tls_cert"], hide_possible_values = true)]
+    #[arg(
+        long = "kafka-tls-mode",
+        id = "kafka_tls_mode",
+        value_name = "MODE",
+        requires = "kafka",
+        hide_possible_values = true
+    )]
     tls_mode: Option<TlsMode>,
-    /// Enforce ACLs, as Kafka's own authorizer does [default: false]
+    /// Enforce ACLs, as Kafka's own authorizer does [default: true in a cluster that was founded with
+    /// TLS, and after `yakt enforce`]
     #[arg(long = "kafka-authorizer", value_name = "BOOL", requires = "kafka", num_args = 0..=1,
           require_equals = true, default_missing_value = "true", action = ArgAction::Set,
           value_parser = BoolishValueParser::new(), hide_possible_values = true)]
@@ -80,7 +90,7 @@ impl Security {
         options.tls_mode = self.tls_mode;
         options.security = protocol.map(|it| self.listener(it, file)).transpose()?;
         options.broker_access = self.broker_access(file, options.broker_listener.clone());
-        options.authorizer = self.authorizer(file)?;
+        (options.authorizes, options.authorizer) = self.authorizer(file)?;
         let key = file.of_listener("ssl.principal.mapping.rules");
         options.principal_rules = match file.unless(self.principal_rules.clone(), &key, str::parse)
         {
@@ -164,15 +174,35 @@ impl Security {
         Some(BrokerAccess { listener, protocol, security: security() })
     }
 
-    fn authorizer(&self, file: &ControllerFile) -> Result<Option<Authorizer>, String> {
+    /// Refuses the flags that have no effect on a node without a certificate.
+    pub(in crate::cli) fn check_without_tls(&self, options: &KafkaOptions) -> Result<(), String> {
+        if self.tls_mode.is_some() {
+            return Err(
+                "--kafka-tls-mode has no effect without --cluster-key or --tls-cert".to_owned()
+            );
+        }
+        if options.authorizes.is_none() && self.has_authorizer_settings() {
+            return Err(NO_AUTHORIZER.to_owned());
+        }
+        Ok(())
+    }
+
+    fn has_authorizer_settings(&self) -> bool {
+        self.super_users.is_some() || self.allows_without_acl == Some(true)
+    }
+
+    /// The operator's choice about the authorizer, and its settings.
+    fn authorizer(&self, file: &ControllerFile) -> Result<(Option<bool>, Authorizer), String> {
         const CLASS: &str = "authorizer.class.name";
-        if !file.unless(self.authorizer, CLASS, |it| Ok(!it.is_empty()))?.unwrap_or(false) {
-            if self.super_users.is_some() || self.allows_without_acl == Some(true) {
-                return Err("super users and the rule for missing ACLs have no effect without \
-                            --kafka-authorizer"
-                    .to_owned());
+        let is_named = file.unless(self.authorizer, CLASS, |it| Ok(!it.is_empty()))?;
+        if is_named != Some(true) {
+            if self.authorizer.is_some() && self.has_authorizer_settings() {
+                return Err(NO_AUTHORIZER.to_owned());
             }
-            return Ok(None);
+            // The file's own values have had no effect in Kafka.
+            let super_users = self.super_users.clone().unwrap_or_default();
+            let allows_without_acl = self.allows_without_acl.unwrap_or(false);
+            return Ok((self.authorizer, Authorizer { super_users, allows_without_acl }));
         }
         let users = |text: &str| Ok(items(text, ';').map(str::to_owned).collect());
         // A plug-in may keep its rules elsewhere, so a missing ACL says nothing.
@@ -183,7 +213,7 @@ impl Security {
         let allows_without_acl = file
             .unless(self.allows_without_acl, "allow.everyone.if.no.acl.found", is_true)?
             .unwrap_or(false);
-        Ok(Some(Authorizer { super_users, allows_without_acl }))
+        Ok((Some(true), Authorizer { super_users, allows_without_acl }))
     }
 }
 

@@ -215,7 +215,7 @@ fn confirm_loss(
             ids(&absent)
         ));
     }
-    common.confirm(format_args!("{} may lose records. Elect?", counted(count, "partition")))
+    common.confirm_loss(format_args!("{} may lose records. Elect?", counted(count, "partition")))
 }
 
 fn report(

@@ -1,14 +1,11 @@
 //! `yakt kafka`.
 
-use std::path::Path;
-
 use clap::Subcommand;
 
-use super::{Args, Common, Failure, folders, migration, print, table, users};
+use super::{Args, Common, Failure, folders, migration, print, properties, table, users};
 use crate::cli::recovery::date;
 use crate::kraft::api::KafkaStatus;
-use crate::kraft::kafka::folder::escape_property;
-use crate::kraft::metadata::{BrokerId, KafkaController, Timestamp};
+use crate::kraft::metadata::{KafkaController, Timestamp};
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -25,12 +22,8 @@ pub(crate) enum Online {
     Status,
     /// Turn Kafka mode on for good, in a cluster that has had brokers or topics
     Enable,
-    /// Print the lines for a broker's server.properties, and the command that formats its storage
-    Config {
-        /// The broker's node.id
-        #[arg(long, value_name = "ID", default_value_t = 1, value_parser = clap::value_parser!(u32).range(..=i64::from(BrokerId::MAX.get())))]
-        broker_id: u32,
-    },
+    /// Print a broker's server.properties, or the settings of a client
+    Config(properties::Args),
     /// List, set and delete the users that sign in with SASL
     #[command(subcommand)]
     Users(users::Command),
@@ -79,27 +72,17 @@ async fn run_online(common: Common, command: Online) -> Result<(), Failure> {
                 "Kafka mode is on; `yakt kafka config` prints a broker's settings",
             )
         }
-        Online::Config { .. } if common.json => {
-            print::result(serde_json::to_string_pretty(&status)?)
-        }
-        Online::Config { broker_id } => {
-            let tls = common
-                .remote
-                .open()?
-                .ca
-                .map(|ca| tls_properties(&status, broker_id, &ca))
-                .transpose()?;
-            print::result(properties(&status, broker_id)? + &tls.unwrap_or_default())
-        }
+        Online::Config(_) if common.json => print::result(serde_json::to_string_pretty(&status)?),
+        Online::Config(args) => properties::run(&common, &client, &status, &args).await,
     }
 }
 
 /// The `HOST:PORT` of a controller.
-fn addr(KafkaController { host, port, .. }: &KafkaController) -> String {
+pub(super) fn addr(KafkaController { host, port, .. }: &KafkaController) -> String {
     if host.as_str().contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-fn described(status: &KafkaStatus) -> String {
+pub(super) fn described(status: &KafkaStatus) -> String {
     let Some(id) = &status.cluster_id_text else {
         if status.obstacles.is_empty() {
             return "Kafka mode is off; start every node with --kafka, and run `yakt kafka enable`"
@@ -128,48 +111,4 @@ fn described(status: &KafkaStatus) -> String {
     let nodes = table::table(["node", "kafka id", "listener", "address"], rows);
     let moved = status.migration.as_ref().map(|it| format!("\n\n{}", migration::described(it)));
     format!("cluster id {id}\n{nodes}{}", moved.unwrap_or_default())
-}
-
-fn properties(status: &KafkaStatus, broker_id: u32) -> Result<String, Failure> {
-    let id = status
-        .cluster_id_text
-        .as_ref()
-        .filter(|it| !it.is_empty())
-        .ok_or_else(|| described(status))?;
-    let is_word = id.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
-    let id = if is_word { id.clone() } else { format!("'{}'", id.replace('\'', r"'\''")) };
-    let first = status.controllers.first().ok_or("no node runs with --kafka")?;
-    if let Some(owner) = status.controllers.iter().find(|it| it.id.get() == broker_id) {
-        return Err(
-            format!("--broker-id: {broker_id} is the Kafka id of node {}", owner.node).into()
-        );
-    }
-    let servers: Vec<_> = status.controllers.iter().map(addr).collect();
-    Ok(format!(
-        "# An existing broker keeps its node.id, and must not be formatted again.\n\
-         # For a new one, add `listeners` and `log.dirs`. Then format the storage, once:\n\
-         #   kafka-storage.sh format --cluster-id={id} --config server.properties\n\
-         process.roles=broker\n\
-         node.id={broker_id}\n\
-         controller.listener.names={}\n\
-         controller.quorum.bootstrap.servers={}",
-        first.listener_name,
-        servers.join(",")
-    ))
-}
-
-/// The lines for a broker whose certificate lies beside the authority `ca`.
-fn tls_properties(status: &KafkaStatus, broker_id: u32, ca: &Path) -> Result<String, Failure> {
-    let listener = status.controllers.first().map_or("", |it| it.listener_name.as_str());
-    let ca = std::path::absolute(ca)?;
-    let own = ca.with_file_name(format!("broker-{broker_id}.pem"));
-    let [ca, own] = [ca, own].map(|path| escape_property(&path.to_string_lossy()));
-    Ok(format!(
-        "\n# `yakt cert broker {broker_id}` creates the key store.\n\
-         listener.security.protocol.map={listener}:SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL\n\
-         ssl.keystore.type=PEM\n\
-         ssl.keystore.location={own}\n\
-         ssl.truststore.type=PEM\n\
-         ssl.truststore.location={ca}"
-    ))
 }

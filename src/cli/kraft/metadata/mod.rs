@@ -29,6 +29,7 @@ mod moments;
 pub(super) mod moves;
 pub(super) mod partitions;
 mod plan;
+mod properties;
 mod repair;
 pub(super) mod topics;
 mod unclean;
@@ -40,7 +41,7 @@ impl Common {
         Ok(Client::of(self.open().await?))
     }
 
-    /// Whether a change needs a confirmation. A script is never asked.
+    /// Whether a change needs a question. A script is never asked.
     fn asks(&self) -> bool {
         !self.yes
             && !self.dry_run
@@ -50,6 +51,15 @@ impl Common {
 
     fn confirm(&self, question: impl Display) -> Result<(), Failure> {
         if self.asks() { print::confirm(question) } else { Ok(()) }
+    }
+
+    /// Like [`confirm`](Self::confirm), for a step that can lose messages. A script needs `--yes`.
+    fn confirm_loss(&self, question: impl Display) -> Result<(), Failure> {
+        if self.yes || self.dry_run || self.asks() {
+            return self.confirm(question);
+        }
+        Err(format!("{question} Nothing was changed. Without a terminal, confirm it with --yes.")
+            .into())
     }
 }
 

@@ -23,10 +23,7 @@ pub(super) async fn run(
     if planned == 0 || common.dry_run {
         return still_offline(plan.left, "the plan names the reasons");
     }
-    if !common.yes && !common.asks() {
-        return Err("a repair loses records; confirm it with --yes".into());
-    }
-    common.confirm(format_args!(
+    common.confirm_loss(format_args!(
         "Give up these records, and repair {}?",
         counted(planned, "partition")
     ))?;

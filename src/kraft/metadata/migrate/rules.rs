@@ -79,6 +79,8 @@ pub(in crate::kraft::metadata) enum Rule {
     HashedCodes,
     /// The history has an entry for each upgrade.
     RecordedUpgrades,
+    /// An idempotency key belongs to its caller, and that of a deletion outlasts other keys.
+    OwnedKeys,
 }
 
 impl Rule {
@@ -113,7 +115,7 @@ impl Rule {
             | Self::WholeRedirects
             | Self::FreshEpochs
             | Self::EarlierTargets => 4,
-            Self::HashedCodes | Self::RecordedUpgrades => 5,
+            Self::HashedCodes | Self::RecordedUpgrades | Self::OwnedKeys => 5,
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::kraft::metadata::{Command, Signed, State};
 use crate::machine::command::{
     Instruction, Label, decode_extension, encode_command, encode_extension, encode_tokens,
 };
-use crate::machine::tokens::TokenChange;
+use crate::machine::tokens::{Checks, TokenChange};
 use crate::machine::{EntryResult, Extension, Replicated, Version};
 use crate::raft::Payload;
 use crate::raft::network::frame;
@@ -26,7 +26,10 @@ const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formats");
 
 /// One example of each variant that the last release lacks.
 fn unreleased() -> (Vec<Command>, Vec<TokenChange>) {
-    (vec![], vec![])
+    (
+        vec![],
+        vec![TokenChange::Enforce(Checks::All), TokenChange::Suspend, TokenChange::Resume([0; 32])],
+    )
 }
 
 #[expect(clippy::disallowed_methods, reason = "it reads the recorded files")]

@@ -92,9 +92,14 @@ export interface Change {
   body?: unknown;
 }
 
+/** The key of the latest change, and the time of its first attempt. */
+let attempted = { key: "", at: 0 };
+
 /** Makes a change through the page's own node. Repetitions with the same `key` take effect once. */
 export async function change({ method, path, body }: Change, key: string): Promise<any> {
   const headers: Record<string, string> = { "Idempotency-Key": key };
+  if (attempted.key === key) headers["yakt-retry-age"] = String(Math.max(1, Math.ceil((Date.now() - attempted.at) / 1000)));
+  else attempted = { key, at: Date.now() };
   if (body !== undefined) headers["Content-Type"] = "application/json";
   const request = { method, headers, body: JSON.stringify(body), signal: AbortSignal.timeout(CHANGE_LIMIT_MS) };
   return parsed(await send(HOME, path, request));

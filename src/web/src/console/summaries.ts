@@ -22,7 +22,7 @@ export interface Summary {
 }
 
 export async function summarize(name: string, stop: AbortSignal): Promise<Summary> {
-  const answer = await get<Lists>(`/describe_topic/${encodeURIComponent(name)}?consistency=stale`, stop);
+  const answer = await get<Lists>(`/describe_topic/name:${encodeURIComponent(name)}?consistency=stale`, stop);
   const partitions = answer.records.PartitionRecord!.map(({ fields }) => fields);
   const more = answer.next !== undefined;
   const summary: Summary = {

@@ -21,7 +21,7 @@ export const topicName = (uuid: string): string => names.get(uuid) ?? uuid.slice
 export async function learnNames(uuids: string[]): Promise<void> {
   await Promise.all([...new Set(uuids)].filter((uuid) => !names.has(uuid)).map(async (uuid) => {
     try {
-      noteTopic(uuid, (await get<Lists>(`/describe_topic/${uuid}?limit=1&consistency=stale`)).records.TopicRecord![0]!.fields.name);
+      noteTopic(uuid, (await get<Lists>(`/describe_topic/urn:uuid:${uuid}?limit=1&consistency=stale`)).records.TopicRecord![0]!.fields.name);
     } catch (error) {
       if (error instanceof ApiError && error.problem.status === 404) noteTopic(uuid, "a deleted topic");
     }

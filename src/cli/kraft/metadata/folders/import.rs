@@ -41,19 +41,22 @@ pub(crate) struct Args {
     /// Repeat an import whose nodes refuse a broker. Give new copies of all folders
     #[arg(long)]
     again: bool,
+    #[command(flatten)]
+    tokens: crate::cli::recovery::TokenFlags,
 }
 
 pub(in crate::cli::kraft::metadata) async fn run(
     common: &Common,
     args: Args,
 ) -> Result<(), Failure> {
-    let Args { sources, id, data, cluster_id, session_timeout, again } = args;
+    let Args { sources, id, data, cluster_id, session_timeout, again, tokens } = args;
     let data = data.unwrap_or_else(|| PathBuf::from(format!("yakt-data/node-{id}")));
     check_free(&data).await?;
     let sources = Sources::read(&sources, cluster_id.as_deref(), session_timeout, &data).await?;
     let (rescue, state) = sources.choose(common, again)?;
     let newest = sources.name(rescue.newest);
     let backup = rescue.backup().map_err(|why| format!("{newest}: {why}"))?;
+    let backup = if tokens.keep_tokens { backup.keeping_tokens() } else { backup };
     let answer = json!({ "node": id, "data": data.to_string_lossy(), "rescue": sources.json(rescue.newest) });
     if common.dry_run {
         return common.print_change(&answer, format_args!("{newest} can be imported"));
@@ -62,10 +65,12 @@ pub(in crate::cli::kraft::metadata) async fn run(
     backup.restore(&TokioEnv, &data, id).await.map_err(|error| explain(&data, error))?;
     let mut lines = vec![format!("imported {newest} into {}, for node {id}", data.display())];
     lines.extend(rescue.donor.map(|place| {
-        format!(
-            "The access tokens and the permanent id come from {}. Repeat any later revocation.",
-            sources.name(place)
-        )
+        let step = if tokens.keep_tokens {
+            "Repeat any later revocation."
+        } else {
+            "The tokens are suspended until `yakt tokens resume NAME`."
+        };
+        format!("The access tokens and the permanent id come from {}. {step}", sources.name(place))
     }));
     lines.extend(next_steps(state, id, &data));
     common.print_answer(&answer, lines.join("\n"))
@@ -108,7 +113,8 @@ fn next_steps(state: &State, id: NodeId, data: &Path) -> Vec<String> {
              addresses, and `-e {id}/HOST:PORT`."
         ),
         "The controllers' settings are not in the metadata: give --kafka-properties \
-         FILE, or the former flags."
+         FILE, or the former flags. Beyond loopback, the nodes also need --cluster-key; `yakt key \
+         create FILE` makes one."
             .to_owned(),
     ];
     if state.brokers().any(|broker| known.iter().any(|it| it.0.id == broker.fields.broker_id)) {

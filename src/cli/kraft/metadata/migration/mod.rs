@@ -271,8 +271,9 @@ pub(super) async fn run(common: &Common, command: Command) -> Result<(), Failure
         command.confirm_stopped(&client).await?;
     }
     let mut warnings = Notices::default();
-    let is_thaw = matches!(command, Command::Thaw(_));
-    if common.dry_run || common.asks() || (is_thaw && !common.yes) {
+    // A takeover can lose messages, and no check of a thaw sees a stopped controller.
+    let is_risky = matches!(command, Command::Thaw(_) | Command::Takeover { .. });
+    if common.dry_run || common.asks() || (is_risky && !common.yes) {
         let now =
             command.send(common, &client.clone().validating_only(), command.deadline()).await?;
         warnings.show("warning", &now.warnings);
@@ -281,9 +282,7 @@ pub(super) async fn run(common: &Common, command: Command) -> Result<(), Failure
                 return common
                     .print_change(&now, format_args!("{}\nall checks passed", summary(&now)));
             }
-            Some(question) if common.asks() => common.confirm(question)?,
-            // No check sees a stopped controller, so even a script must confirm a thaw.
-            Some(question) => return Err(format!("{question} Confirm that with --yes.").into()),
+            Some(question) => common.confirm_loss(question)?,
             None => {}
         }
     }

@@ -78,21 +78,15 @@ impl<E: Env> Front<E> {
             allows_tls_1_2: security.is_none_or(|it| it.allows_tls_1_2),
             plain_users: security
                 .and_then(|it| Some(it.passwords.as_ref()?.keys().cloned().collect())),
-            authorizer: options
-                .authorizer
-                .as_ref()
-                .map(|it| (it.super_users.clone(), it.allows_without_acl)),
+            authorizer: self.authorizes().then(|| {
+                (options.authorizer.super_users.clone(), options.authorizer.allows_without_acl)
+            }),
             token_digest: options
                 .token_secret
                 .as_ref()
                 .map(|it| Sha256::digest(it.expose()).into()),
-            exposures: self
-                .service
-                .node()
-                .exposures()
-                .lock()
-                .iter()
-                .map(ToString::to_string)
+            exposures: (self.service.node().posture().side_doors())
+                .map(|port| format!("{port} without credentials; restart with --cluster-key"))
                 .collect(),
             file: options.properties.clone(),
             unhonoured: options

@@ -59,7 +59,7 @@ export function deleteTopic(name: string, summary: Summary): void {
     danger: true,
     needs: "write",
     // The UUID protects a new topic of the same name.
-    change: { method: "DELETE", path: `/delete_topic/${summary.uuid}` },
+    change: { method: "DELETE", path: `/delete_topic/urn:uuid:${summary.uuid}` },
     onDone: () => { location.hash = "#/topics"; },
   });
 }

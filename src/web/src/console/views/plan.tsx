@@ -23,7 +23,7 @@ function formsOf(goal: Goal): { path: string; noun: string } {
     case "drain": return { path: `/plan_moves?drain=${goal.brokers}`, noun: "drain" };
     case "rebalance": return { path: "/plan_moves", noun: "rebalance" };
     case "replicate": return {
-      path: `/plan_moves?topic=${encodeURIComponent(goal.topic)}&replicationFactor=${goal.replicationFactor}`,
+      path: `/plan_moves?topic=name:${encodeURIComponent(goal.topic)}&replicationFactor=${goal.replicationFactor}`,
       noun: "change",
     };
   }

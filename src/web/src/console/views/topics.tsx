@@ -108,7 +108,7 @@ function TopicPage({ name, tab }: { name: string; tab: string }): JSX.Element {
   }
   return (
     <>
-      <Heading title={plain(name)} path={`/describe_topic/${encodeURIComponent(name)}`}>
+      <Heading title={plain(name)} path={`/describe_topic/name:${encodeURIComponent(name)}`}>
         {!value ? "Loading …" : <>A topic with {sizeOf(value)}{value.partitions > 0 && `, and a replication factor of ${factor(value)}`}. <Condition summary={value} /></>}
       </Heading>
       <Failure error={error} />

@@ -1,16 +1,16 @@
-//! Faults of networks and clocks that need separate machines. Nodes run in network namespaces,
+//! Faults of networks and clocks, and strangers, which need separate machines. Nodes run in network namespaces,
 //! behind firewalls, and with wrong clocks.
 //!
 //! These tests need root, `ip`, `nft` and `faketime`, so they are ignored by default. Run them with
 //! `cargo test --test processes machines -- --ignored`. A test that mounts or adds a device first
 //! enters namespaces of its own, so it does not change the machine.
 
-use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::json;
 
+use self::lan::{Lan, RAFT_PORT};
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};
 #[cfg(target_os = "linux")]
@@ -20,8 +20,9 @@ use crate::namespaces::Namespaces;
 use crate::peers::{THREADS_MAX, named, threads};
 use crate::{scratch_dir, yakt};
 
-/// The Raft port of every machine; HTTP is one above.
-const RAFT_PORT: u16 = 5010;
+mod exposure;
+mod lan;
+mod upgrade;
 
 /// The black hole is a firewall rule that silently drops packets of more than this many bytes,
 /// headers included. Heartbeats are smaller.
@@ -31,103 +32,6 @@ const BLACK_HOLE_BYTES: u32 = 600;
 /// append that does not fit through the black hole.
 fn long_name(number: u32) -> String {
     format!("{number:-<240}")
-}
-
-fn run(program: &str, args: &[&str]) {
-    let output = Command::new(program).args(args).output().expect("the program exists");
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{program} {args:?}: {errors}");
-}
-
-/// Machines that are connected by a switch. Machine N is the network namespace `yakt-T-N` with the
-/// address 10.77.T.N, where T is the number of the network.
-struct Lan {
-    number: u8,
-    size: u8,
-}
-
-impl Lan {
-    fn new(_: &Namespaces, number: u8, size: u8) -> Self {
-        let lan = Self { number, size };
-        // `ip netns` keeps names below /run/netns. The new /run exists only in the test's own mount
-        // namespace.
-        run("mount", &["-t", "tmpfs", "tmpfs", "/run"]);
-        let switch = format!("switch{number}");
-        run("ip", &["link", "add", &switch, "type", "bridge"]);
-        run("ip", &["addr", "add", &format!("10.77.{number}.254/24"), "dev", &switch]);
-        run("ip", &["link", "set", &switch, "up"]);
-        for id in 1..=size {
-            let (machine, cable) = (lan.machine(id), format!("cable{number}-{id}"));
-            run("ip", &["netns", "add", &machine]);
-            let peer = ["type", "veth", "peer", "name", "eth0", "netns", &machine];
-            run("ip", &[&["link", "add", &cable][..], &peer[..]].concat());
-            run("ip", &["link", "set", &cable, "master", &switch, "up"]);
-            let addr = format!("{}/24", lan.addr(id));
-            lan.on(id, "ip", &["addr", "add", &addr, "dev", "eth0"]);
-            lan.on(id, "ip", &["link", "set", "eth0", "up"]);
-            lan.on(id, "ip", &["link", "set", "lo", "up"]);
-        }
-        lan
-    }
-
-    fn machine(&self, id: u8) -> String {
-        format!("yakt-{}-{id}", self.number)
-    }
-
-    fn addr(&self, id: u8) -> Ipv4Addr {
-        Ipv4Addr::new(10, 77, self.number, id)
-    }
-
-    /// Runs a program on machine `id`.
-    fn on(&self, id: u8, program: &str, args: &[&str]) {
-        let machine = self.machine(id);
-        run("ip", &[&["netns", "exec", &machine, program][..], args].concat());
-    }
-
-    /// Drops the packets that machine `id` sends and that match `matching`.
-    fn drop_sent(&self, id: u8, matching: &str) {
-        self.on(id, "nft", &["add", "table", "inet", "faults"]);
-        let chain = "{ type filter hook output priority 0; }";
-        self.on(id, "nft", &["add", "chain", "inet", "faults", "sent", chain]);
-        self.on(id, "nft", &["add", "rule", "inet", "faults", "sent", matching, "drop"]);
-    }
-
-    /// Undoes [`Self::drop_sent`].
-    fn drop_nothing(&self, id: u8) {
-        self.on(id, "nft", &["delete", "table", "inet", "faults"]);
-    }
-
-    /// A cluster with a node on each machine.
-    fn cluster(&self) -> Cluster {
-        let at = |port: u16| move |lan: &Self, id| SocketAddr::from((lan.addr(id), port));
-        let places =
-            (1..=self.size).map(|id| (at(RAFT_PORT)(self, id), at(RAFT_PORT + 1)(self, id)));
-        let mut cluster = Cluster::plan_at(yakt(), scratch_dir(), &places.collect::<Vec<_>>());
-        for id in 1..=self.size {
-            cluster.run(id.into(), self.command(&cluster, id));
-        }
-        cluster.wait_until_whole();
-        cluster
-    }
-
-    fn command(&self, cluster: &Cluster, id: u8) -> Command {
-        let node = cluster.command(id.into());
-        let mut command = Command::new("ip");
-        command.args(["netns", "exec", &self.machine(id)]);
-        command.arg(node.get_program()).args(node.get_args());
-        command
-    }
-}
-
-impl Drop for Lan {
-    fn drop(&mut self) {
-        // Errors do not matter, because the namespaces disappear when the test run ends.
-        for id in 1..=self.size {
-            drop(Command::new("ip").args(["netns", "delete", &self.machine(id)]).output());
-        }
-        let switch = format!("switch{}", self.number);
-        drop(Command::new("ip").args(["link", "delete", &switch]).output());
-    }
 }
 
 fn narrow(id: u64) -> u8 {

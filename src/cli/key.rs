@@ -1,0 +1,97 @@
+//! `yakt key`: creates and replaces the key of a cluster.
+
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use super::files::{PRIVATE, save, save_as_before};
+use super::{Failure, print};
+use crate::env::{Env, TokioEnv, rt};
+use crate::program_name::PROGRAM;
+use crate::transport::authority::{AuthorityError, Key};
+use crate::transport::cluster_key::ClusterKey;
+use crate::transport::read_pem;
+
+#[derive(clap::Subcommand)]
+pub(crate) enum Command {
+    /// Create a key. Its owner has full control of the cluster
+    Create(File),
+    /// Print the key's authority, with which clients check the nodes. It is no secret
+    Ca(File),
+    /// Replace the key, step 1: also trust a new authority
+    Prepare(File),
+    /// Replace the key, step 2: sign with the new authority
+    Switch(File),
+    /// Replace the key, step 3: trust only the new authority
+    Finish(File),
+}
+
+#[derive(clap::Args)]
+pub(crate) struct File {
+    /// The file of the key
+    #[arg(env = "YAKT_CLUSTER_KEY", hide_env_values = true)]
+    file: PathBuf,
+}
+
+fn random() -> Result<ClusterKey, AuthorityError> {
+    ClusterKey::create(
+        rt::random_uuid::<TokioEnv>().as_fields().0,
+        TokioEnv.wall_clock(),
+        Key::Random,
+    )
+}
+
+pub(super) fn read(path: &Path) -> Result<ClusterKey, Failure> {
+    ClusterKey::parse(&read_pem(path)?)
+        .map_err(|error| format!("{}: {error}", path.display()).into())
+}
+
+/// Writes a new key to `path`, and creates its folder.
+pub(super) fn create(path: &Path) -> Result<(), Failure> {
+    if path.symlink_metadata().is_ok() {
+        return Err(format!("{} exists, and is never overwritten", path.display()).into());
+    }
+    let (folder, text) = (path.parent().unwrap_or(path), random()?.text());
+    let written = DirBuilder::new().recursive(true).mode(0o700).create(folder);
+    let written = written.and_then(|()| save(path, text.expose().as_bytes(), PRIVATE));
+    written.map_err(|error| format!("cannot write {}: {error}", path.display()).into())
+}
+
+pub(super) fn run(command: &Command) -> Result<(), Failure> {
+    let (path, changed, next) = match command {
+        Command::Create(File { file }) => {
+            create(file)?;
+            return print::result(format_args!(
+                "wrote {}; give it to each node with --cluster-key",
+                file.display()
+            ));
+        }
+        Command::Ca(File { file }) => return print::result(read(file)?.authorities().trim_end()),
+        Command::Prepare(File { file }) => (
+            file,
+            read(file)?.prepare(random()?),
+            format!(
+                "Give all brokers and clients the new authorities. Then run `{PROGRAM} key switch`."
+            ),
+        ),
+        Command::Switch(File { file }) => (
+            file,
+            read(file)?.switch(),
+            format!(
+                "Give all brokers and clients new certificates. Then run `{PROGRAM} key finish`."
+            ),
+        ),
+        Command::Finish(File { file }) => (
+            file,
+            read(file)?.finish(),
+            "Brokers and clients trust the old key until you give them the authorities again."
+                .to_owned(),
+        ),
+    };
+    save_as_before(path, changed?.text().expose().as_bytes())
+        .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+    print::result(format_args!(
+        "changed {}. Copy it to every node, and wait two seconds. {next}",
+        path.display()
+    ))
+}

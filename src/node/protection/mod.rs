@@ -1,0 +1,294 @@
+//! Keeps a node closed to strangers, unless its operator has asked for an open one.
+//!
+//! - A node with an open port beyond loopback does not start. Nor does one whose directory was secured.
+//! - A cluster that is founded with TLS enforces [`Checks`] from its first moment. Any other cluster
+//!   keeps the rights that it gave, until an operator enforces them.
+//! - The tokens of restored data do not work until an operator resumes them.
+//!
+//! A founder and a restored node first have these facts only in their directories. They put them
+//! into the log before they admit a member. So a node that has applied its own admission knows them.
+//!
+//! | file | subject |
+//! |---|---|
+//! | `posture` | the rules |
+//! | `rehearsal` | the callers that the checks would refuse |
+
+#![cfg_attr(not(feature = "kafka"), allow(dead_code, reason = "the listeners use the rest"))]
+
+use std::sync::OnceLock;
+
+use parking_lot::Mutex;
+
+use super::error::RunError;
+use super::member::Member;
+use super::options::NodeOptions;
+use super::timing::REQUEST_DEADLINE;
+use super::tokens::TokenError;
+use super::{Consistency, Node, ProposeError};
+use crate::env::{Env, rt};
+use crate::machine::tokens::{Checks, TokenChange};
+use crate::machine::{Machine, Version};
+use crate::program_name::PROGRAM;
+use crate::raft::storage::{OpenError, SafeguardStore, Safeguards, Store};
+use crate::transport::Transport;
+
+mod posture;
+mod rehearsal;
+
+use self::posture::Opening;
+pub(crate) use self::posture::{KafkaPort, Posture};
+use self::rehearsal::Rehearsal;
+#[cfg(feature = "http")]
+pub(crate) use self::rehearsal::UncheckedCaller;
+
+/// The security of one node.
+pub(crate) struct Protection {
+    posture: Mutex<Posture>,
+    /// The row in the directory, and the way to change it. It is locked while the log gets its facts.
+    stored: tokio::sync::Mutex<Option<(Safeguards, SafeguardStore)>>,
+    pub(crate) rehearsal: Rehearsal,
+    /// The warnings of the Kafka port.
+    pub(crate) further_warnings: OnceLock<Box<dyn Fn() -> Vec<String> + Send + Sync>>,
+}
+
+/// Whether an HTTP client must sign in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SignIn {
+    Required,
+    /// The node has not learned yet whether its cluster enforces the checks.
+    Undecided,
+    /// Not yet, but the node notes the callers that could not.
+    Rehearsed,
+    Off,
+}
+
+impl Protection {
+    pub(super) fn new(options: &NodeOptions, transport: &Transport) -> Self {
+        let posture = Posture {
+            raft_tls: transport.mode(),
+            http_tls: transport.http_mode(),
+            has_key: transport.has_key(),
+            auth: options.authenticates.then_some(true).or(options.declines_auth.then_some(false)),
+            is_insecure: options.insecure,
+            ..Posture::default()
+        };
+        let (stored, rehearsal, further_warnings) = Default::default();
+        Self { posture: Mutex::new(posture), stored, rehearsal, further_warnings }
+    }
+
+    /// Describes a port. Call this before the node runs.
+    pub(crate) fn describe(&self, change: impl FnOnce(&mut Posture)) {
+        change(&mut self.posture.lock());
+    }
+
+    pub(super) fn safeguards(&self) -> Safeguards {
+        self.posture.lock().remembered
+    }
+
+    /// Whether a port is bound beyond loopback.
+    pub(super) fn is_exposed(&self) -> bool {
+        self.posture.lock().is_exposed()
+    }
+
+    /// The posture in a cluster whose state has these `checks`.
+    fn with(&self, checks: Checks) -> Posture {
+        let mut posture = *self.posture.lock();
+        posture.remembered.checks = posture.remembered.checks.max(checks);
+        posture
+    }
+
+    /// The security of the data in a cluster whose state has these `checks`.
+    pub(super) fn in_force(&self, checks: Checks) -> Safeguards {
+        self.with(checks).to_remember()
+    }
+
+    /// Takes the memory of `store`, and refuses a start that would let strangers in.
+    pub(super) async fn open<E: Env>(&self, store: &Store<E>) -> Result<(), RunError> {
+        let (found, saver) = store.safeguards();
+        *self.stored.lock().await = Some((found, saver));
+        let mut posture = self.posture.lock();
+        posture.remembered = if store.is_unused() { posture.of_new_directory() } else { found };
+        posture.opening(store.is_unused()).map_or(Ok(()), |it| Err(refusal(&it, &posture)))
+    }
+
+    /// Gives a cluster that this node is founding its checks.
+    pub(super) fn found(&self) {
+        self.describe(|posture| posture.remembered.checks = posture.founding_checks());
+    }
+
+    /// Writes the security in force to the directory, if that has changed.
+    pub(super) async fn remember<E: Env>(&self, env: &E, checks: Checks) -> Result<(), OpenError> {
+        let Some((saved, saver)) = &mut *self.stored.lock().await else { return Ok(()) };
+        let new = self.in_force(checks);
+        if new != *saved {
+            saver.save(env, new).await?;
+            *saved = new;
+            self.describe(|posture| posture.remembered = new);
+        }
+        Ok(())
+    }
+}
+
+fn refusal(opening: &Opening, posture: &Posture) -> RunError {
+    let cause = match opening {
+        Opening::Ports(ports) => {
+            format!(
+                "every machine that reaches {} could read and change everything",
+                ports.join(" or ")
+            )
+        }
+        Opening::Directory(lack) => format!("its data was secured, but this start lacks {lack}"),
+    };
+    let remedy = if posture.raft_tls.is_none() {
+        format!(
+            "give it the cluster's key with --cluster-key FILE. If the cluster has none yet, `{PROGRAM} \
+             key create FILE` makes one; a running cluster needs the steps of \"Secure a running \
+             cluster\" in docs/operations/secure.md"
+        )
+    } else {
+        "give it the cluster's key with --cluster-key FILE, or --auth, in the mode require"
+            .to_owned()
+    };
+    RunError::Insecure(format!(
+        "{cause}.\n- To secure the node, {remedy}.\n- To run it open, give --insecure, or set \
+         YAKT_NODE_INSECURE=true."
+    ))
+}
+
+impl<E: Env> Member<E> {
+    fn checks(&self) -> Checks {
+        self.images.borrow().state().tokens().checks()
+    }
+
+    /// Whether the log lacks a fact that only the directory has.
+    fn has_own_safeguards(&self) -> bool {
+        let own = self.setup.protection.safeguards();
+        own.suspends_tokens || own.checks > self.checks()
+    }
+
+    /// Puts the facts into the log that only the directory has.
+    pub(super) async fn replicate_safeguards(
+        &self,
+        deadline: rt::Instant<E>,
+    ) -> Result<(), TokenError> {
+        if !self.has_own_safeguards() {
+            return Ok(());
+        }
+        let protection = &self.setup.protection;
+        let _one_at_a_time = protection.stored.lock().await;
+        let (own, format) = (protection.safeguards(), self.current_version(deadline).await?.format);
+        let (tokens, is_stored) =
+            (self.image().state().tokens().clone(), format >= Version::FORMAT_SECURED);
+        let mut changes = Vec::new();
+        if own.checks > tokens.checks() && is_stored {
+            changes.push(TokenChange::Enforce(own.checks));
+        }
+        // Release 0.5.0 must still read the log, and it knows no suspension.
+        match tokens.unrevoked().next().filter(|_| own.suspends_tokens) {
+            Some(_) if is_stored => changes.push(TokenChange::Suspend),
+            Some(_) => changes.extend(tokens.unrevoked().map(TokenChange::Revoke)),
+            None => {}
+        }
+        let changing = changes.iter().map(|change| self.change_tokens(change, deadline));
+        futures_util::future::try_join_all(changing).await?;
+        protection.describe(|posture| posture.remembered.suspends_tokens = false);
+        Ok(())
+    }
+
+    /// Like [`replicate_safeguards`](Self::replicate_safeguards). Returns whether the log has them.
+    pub(in crate::node) async fn has_replicated_safeguards(&self) -> bool {
+        let deadline = rt::now::<E>() + self.stretch(REQUEST_DEADLINE);
+        !self.has_own_safeguards() || Box::pin(self.replicate_safeguards(deadline)).await.is_ok()
+    }
+
+    /// Brings the log and the directory in line. A node whose new options keep it from serving
+    /// remembers nothing, so that its operator can take them back.
+    pub(super) async fn keep_safeguards(&self) -> Result<(), OpenError> {
+        if self.is_ready() && self.has_replicated_safeguards().await {
+            self.setup.protection.remember(&self.setup.env, self.checks()).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether this node has applied its own admission.
+    fn knows_checks(&self) -> bool {
+        let image = self.images.borrow();
+        let own = image.membership().membership().get_node(&self.id());
+        own.is_some_and(|peer| peer.directory == self.identity.directory)
+    }
+}
+
+impl<E: Env, M: Machine> Node<E, M> {
+    pub(crate) fn protection(&self) -> &Protection {
+        &self.parts.setup.protection
+    }
+
+    /// The security of this node now.
+    pub(crate) fn posture(&self) -> Posture {
+        self.protection().with(self.member().map_or(Checks::None, Member::checks))
+    }
+
+    pub(crate) fn sign_in(&self) -> SignIn {
+        let own = self.protection().with(Checks::None);
+        if own.authenticates() {
+            SignIn::Required
+        } else if !own.leaves_sign_in_to_cluster() {
+            SignIn::Off
+        } else if !self.member().is_some_and(Member::knows_checks) {
+            SignIn::Undecided
+        } else if self.posture().authenticates() {
+            SignIn::Required
+        } else {
+            SignIn::Rehearsed
+        }
+    }
+
+    /// Makes every node with TLS check its callers, for good. Nothing is changed if it `only_validates`.
+    pub(crate) async fn enforce_checks(&self, only_validates: bool) -> Result<(), TokenError> {
+        let (deadline, change) =
+            (rt::now::<E>() + REQUEST_DEADLINE, TokenChange::Enforce(Checks::All));
+        let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
+        if image.state().active().version.format < change.format() {
+            return Err(TokenError::UpgradeNeeded(change.format()));
+        }
+        drop(image);
+        if only_validates {
+            return Ok(());
+        }
+        let _request = self.parts.setup.take_request().ok_or(ProposeError::Stopping)?;
+        self.member()
+            .ok_or(ProposeError::NoLeader)?
+            .change_tokens(&change, deadline)
+            .await
+            .map(drop)
+    }
+
+    /// The gaps in this node's security, and the certificates that end soon.
+    pub(super) fn security_warnings(&self) -> Vec<String> {
+        let (posture, mut all) = (self.posture(), self.transport().warnings());
+        let ports = posture.exposures();
+        if !ports.is_empty() {
+            all.push(format!(
+                "strangers can use {}; see \"Secure a running cluster\" in docs/operations/secure.md",
+                ports.join(" and ")
+            ));
+        }
+        let unchecked = [
+            (self.sign_in() == SignIn::Rehearsed).then_some("every HTTP client is an admin"),
+            posture
+                .kafka
+                .filter(|it| !it.admits_strangers && !posture.authorizes())
+                .map(|_| "every Kafka client that signs in may do everything"),
+        ];
+        let unchecked = Vec::from_iter(unchecked.into_iter().flatten()).join(", and ");
+        if posture.raft_tls.is_some()
+            && !unchecked.is_empty()
+            && self.member().is_some_and(Member::knows_checks)
+        {
+            all.push(format!("{unchecked}; see `{PROGRAM} enforce --dry-run`"));
+        }
+        all.extend(self.kafka_transport().get().into_iter().flat_map(Transport::warnings));
+        all.extend(self.protection().further_warnings.get().into_iter().flat_map(|it| it()));
+        all
+    }
+}
