@@ -304,6 +304,7 @@ mod tests {
             "ten_minutes",
             "watchers",
             "secured",
+            "keyed",
             "slow_disks",
             "retries",
             "fleet",

@@ -23,6 +23,7 @@ mod exemptions;
 pub(crate) mod fleet;
 mod jobs;
 mod kafka;
+mod keyed;
 #[allow(dead_code, reason = "the property test and the fuzz target use the rest")]
 mod model;
 mod oracle;
@@ -166,6 +167,8 @@ impl System for MetadataService {
                 "TLS and authentication begin, the authority changes, and credentials are revoked"
             )
             .long(),
+            scripted!(keyed, "strangers reach a cluster that has a key, or is about to get one")
+                .long(),
             scripted!(
                 slow_disks,
                 "syncs take up to 500 ms, while a cluster forms, serves and loses leaders"

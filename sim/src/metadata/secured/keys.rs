@@ -15,7 +15,7 @@ use yakt::transport::{Certificate, NODE_UNIT, Pem, TlsMode, TlsOptions};
 
 use crate::record::hosts::host;
 
-pub(super) const ADMIN_TOKEN: &str = "the-token-of-the-simulated-admin";
+pub(in crate::metadata) const ADMIN_TOKEN: &str = "the-token-of-the-simulated-admin";
 
 pub(super) struct Keys {
     seed: [u8; 32],

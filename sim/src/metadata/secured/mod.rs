@@ -23,7 +23,8 @@ use yakt::env::rt;
 use yakt::node::{NodeId, NodeOptions};
 use yakt::transport::{NODE_UNIT, TlsMode};
 
-use self::keys::{ADMIN_TOKEN, Keys};
+pub(super) use self::keys::ADMIN_TOKEN;
+use self::keys::Keys;
 use self::visits::{Pass, Visitor};
 use crate::play::run::Run;
 use crate::record::Violation;
@@ -37,7 +38,7 @@ mod roles;
 mod visits;
 
 /// Time in which every node has loaded new files, as the manual promises.
-const RELOAD_TIME: Duration = Duration::from_secs(2);
+pub(super) const RELOAD_TIME: Duration = Duration::from_secs(2);
 
 pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
     let size = run.cluster.size();
@@ -60,10 +61,10 @@ pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
     run.cluster.form(size).await?;
     let workload = run.start_clients(3, size);
     if !is_born_secure {
-        roll(&mut run, &keys, TlsMode::Allow, false).await?;
+        roll(&mut run, |id| keys.set_stage(id, TlsMode::Allow, false)).await?;
         sign_clients_in(&run, &keys);
-        roll(&mut run, &keys, TlsMode::Prefer, false).await?;
-        roll(&mut run, &keys, TlsMode::Require, true).await?;
+        roll(&mut run, |id| keys.set_stage(id, TlsMode::Prefer, false)).await?;
+        roll(&mut run, |id| keys.set_stage(id, TlsMode::Require, true)).await?;
     }
     let visitor = Visitor { cluster: run.cluster.clone(), keys: Arc::clone(&keys) };
     for number in 0..2 {
@@ -99,12 +100,7 @@ fn sign_clients_in(run: &Run, keys: &Arc<Keys>) {
 }
 
 /// Restarts one node after the other with new flags.
-async fn roll(
-    run: &mut Run,
-    keys: &Keys,
-    mode: TlsMode,
-    authenticates: bool,
-) -> Result<(), Violation> {
+pub(super) async fn roll(run: &mut Run, set_flags: impl Fn(NodeId)) -> Result<(), Violation> {
     let (size, first) = (run.cluster.size(), run.rng.random_range(0..run.cluster.size()));
     for id in (0..size).map(|step| (first + step) % size + 1) {
         if run.one_in(3) {
@@ -112,7 +108,7 @@ async fn roll(
         } else {
             run.cluster.stop_and_wait(id).await?;
         }
-        keys.set_stage(id, mode, authenticates);
+        set_flags(id);
         run.cluster.start(id);
         run.cluster.settle_under_load(size).await?;
     }
@@ -120,7 +116,7 @@ async fn roll(
 }
 
 /// Kills a node, or cuts it off from the other nodes, but not from clients.
-async fn disturb(run: &mut Run) -> Result<NodeId, Violation> {
+pub(super) async fn disturb(run: &mut Run) -> Result<NodeId, Violation> {
     let leader = run.cluster.wait_for_leader().await?;
     let id = if run.one_in(2) { leader } else { run.rng.random_range(1..=run.cluster.size()) };
     if run.one_in(3) {

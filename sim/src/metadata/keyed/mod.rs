@@ -1,0 +1,160 @@
+//! A cluster with a key, on a network with strangers.
+//!
+//! The promises under test, beside those of every run:
+//!
+//! - A cluster that is founded with the key never answers a stranger, not even at a node that is joining.
+//! - An open cluster keeps its rights when it gets the key. It lists the strangers, and refuses them for
+//!   good once the checks are enforced.
+//! - Nodes renew their certificates, and load a new key, without a restart or an election.
+//! - No start lets strangers in by mistake, or founds a second cluster: see `starts`.
+//! - A restore brings no token back, and works under a new key: see `starts`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::{Method, StatusCode};
+use rand::RngExt;
+use serde_json::Value;
+use yakt::env::rt;
+use yakt::node::NodeOptions;
+use yakt::transport::TlsMode;
+
+use self::callers::{Caller, Stranger};
+use self::ring::{Flags, Ring};
+use super::secured::{ADMIN_TOKEN, RELOAD_TIME, disturb, roll};
+use crate::play::run::Run;
+use crate::record::Violation;
+use crate::record::exchanges::SignIn;
+use crate::record::hosts::host;
+use crate::world::env::SimEnv;
+
+mod callers;
+mod ring;
+mod starts;
+
+pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
+    let (size, world) = (run.cluster.size(), run.cluster.world().clone());
+    world.net().admit_strangers();
+    let lifetime = Duration::from_secs(run.rng.random_range(8..16));
+    let ring = Arc::new(Ring::new(run.rng.random(), world.clock(&host(1)).now(), size, lifetime));
+    let of_nodes = Arc::clone(&ring);
+    let configure = move |options: &mut NodeOptions| of_nodes.configure(options);
+    run.cluster = run.cluster.configured_by(Arc::new(configure));
+    let stranger = Stranger::start(&run.cluster, &ring);
+    let workload = if run.one_in(2) {
+        stranger.lock_out();
+        sign_clients_in(&run, &ring);
+        found(&mut run, &ring).await?;
+        run.start_clients(2, size)
+    } else {
+        (1..=size).for_each(|id| ring.set_flags(id, Flags::Insecure));
+        run.cluster.form(size).await?;
+        let workload = run.start_clients(2, size);
+        secure(&mut run, &ring, &stranger).await?;
+        workload
+    };
+    outlive_certificates(&run, lifetime).await?;
+    replace_key(&mut run, &ring).await?;
+    starts::try_mistakes(&mut run, &ring).await?;
+    let backup = starts::back_up(&run, &ring).await?;
+    stranger.leave()?;
+    let run = run.finish(workload).await?;
+    starts::restore(&run, &ring, backup).await?;
+    Ok(run)
+}
+
+fn sign_clients_in(run: &Run, ring: &Ring) {
+    run.cluster.exchanges().sign_in(SignIn { token: ADMIN_TOKEN, tls: ring.of_client() });
+}
+
+/// Starts all nodes with the key. One of them fails meanwhile.
+async fn found(run: &mut Run, ring: &Ring) -> Result<(), Violation> {
+    let size = run.cluster.size();
+    for id in 1..=size {
+        // With `allow`, no flag of the node asks for credentials. Only its cluster does.
+        let http = if run.one_in(3) { TlsMode::Require } else { TlsMode::Allow };
+        ring.set_flags(id, Flags::Keyed { raft: TlsMode::Require, http });
+        run.cluster.start(id);
+    }
+    run.pause(0..2_500).await;
+    let failing = if run.one_in(2) { 1 } else { run.rng.random_range(1..=size) };
+    run.terminate(failing);
+    run.pause(0..500).await;
+    run.cluster.form(size).await
+}
+
+/// Follows "Secure a running cluster".
+async fn secure(run: &mut Run, ring: &Ring, stranger: &Stranger) -> Result<(), Violation> {
+    let (size, world) = (run.cluster.size(), run.cluster.world().clone());
+    let stage = |mode| move |id| ring.set_flags(id, Flags::Keyed { raft: mode, http: mode });
+    roll(run, stage(TlsMode::Allow)).await?;
+    sign_clients_in(run, ring);
+    roll(run, stage(TlsMode::Prefer)).await?;
+    let operator = Caller::with_key(ring.newest());
+    for id in 1..=size {
+        let read = (Method::GET, "/get_active_brokers");
+        Caller::PLAIN.expect(&world, id..=id, read, StatusCode::OK).await?;
+        let checks = (Method::GET, "/cluster/checks");
+        let checks = operator.expect(&world, id..=id, checks, StatusCode::OK).await?;
+        let listed = checks["wouldRefuse"].as_array().map(Vec::as_slice).unwrap_or_default();
+        let is_anonymous = |caller: &Value| caller["name"] == "anonymous";
+        if listed.is_empty() || !listed.iter().all(is_anonymous) {
+            return Err(Violation::safety(format!("security: node {id} lists {listed:?}")));
+        }
+    }
+    let disturbed = disturb(run).await?;
+    operator.expect(&world, 1..=size, (Method::POST, "/cluster/checks"), StatusCode::OK).await?;
+    world.net().heal();
+    run.cluster.start(disturbed);
+    run.cluster.settle_under_load(size).await?;
+    rt::sleep::<SimEnv>(RELOAD_TIME).await;
+    stranger.lock_out();
+    // The flags alone would still admit the stranger.
+    let restarted = run.rng.random_range(1..=size);
+    run.terminate(restarted);
+    run.cluster.start(restarted);
+    run.cluster.settle_under_load(size).await?;
+    roll(run, stage(TlsMode::Require)).await
+}
+
+async fn outlive_certificates(run: &Run, lifetime: Duration) -> Result<(), Violation> {
+    let leaders = run.cluster.watch().leaders();
+    rt::sleep::<SimEnv>(lifetime + RELOAD_TIME).await;
+    run.cluster.settle_under_load(run.cluster.size()).await?;
+    if run.cluster.watch().leaders() != leaders {
+        return Err(Violation::liveness("security: the end of a certificate caused an election"));
+    }
+    Ok(())
+}
+
+/// Follows "Replace the key". In half of the runs, a node fails in each step.
+async fn replace_key(run: &mut Run, ring: &Ring) -> Result<(), Violation> {
+    let (size, world) = (run.cluster.size(), run.cluster.world().clone());
+    let (is_calm, leaders) = (run.one_in(2), run.cluster.watch().leaders());
+    let prepared = ring.newest().prepare(ring.another(1)).expect("the first step");
+    let switched = prepared.clone().switch().expect("the second step");
+    let finished = switched.clone().finish().expect("the last step");
+    let trusting = prepared.clone();
+    for key in [prepared, switched, finished] {
+        let disturbed = if is_calm { None } else { Some(disturb(run).await?) };
+        ring.give_clients(&key);
+        for id in 1..=size {
+            ring.install(id, &key);
+            run.pause(0..1_000).await;
+        }
+        rt::sleep::<SimEnv>(RELOAD_TIME).await;
+        world.net().heal();
+        disturbed.into_iter().for_each(|id| run.cluster.start(id));
+        run.cluster.settle_under_load(size).await?;
+    }
+    if is_calm && run.cluster.watch().leaders() != leaders {
+        return Err(Violation::liveness("security: a new key caused an election"));
+    }
+    // It signs with the former authority, and trusts both.
+    let thief = Caller::with_key(trusting);
+    for id in 1..=size {
+        let read = (Method::GET, "/cluster");
+        thief.expect(&world, id..=id, read, StatusCode::UNAUTHORIZED).await?;
+    }
+    Ok(())
+}

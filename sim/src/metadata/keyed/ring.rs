@@ -1,0 +1,98 @@
+//! The copies of the cluster's key, and the flags of each node.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use yakt::access::Secret;
+use yakt::internal::transport::ClusterKey;
+use yakt::node::{NodeId, NodeOptions};
+use yakt::transport::authority::Key;
+use yakt::transport::{Pem, TlsMode, TlsOptions};
+
+use crate::metadata::secured::ADMIN_TOKEN;
+use crate::record::hosts::host;
+
+#[derive(Clone, Copy)]
+pub(super) enum Flags {
+    Insecure,
+    Keyed { raft: TlsMode, http: TlsMode },
+}
+
+pub(super) struct Ring {
+    seed: [u8; 32],
+    created: Duration,
+    size: NodeId,
+    /// Of the nodes' certificates.
+    lifetime: Duration,
+    files: Arc<Mutex<Files>>,
+}
+
+struct Files {
+    of_operator: ClusterKey,
+    of_nodes: BTreeMap<NodeId, Secret>,
+    flags: BTreeMap<NodeId, Flags>,
+}
+
+fn create(mut seed: [u8; 32], number: u8, now: Duration) -> ClusterKey {
+    seed[0] = number;
+    ClusterKey::create(number.into(), now, Key::Seeded(seed)).expect("a key")
+}
+
+/// The certificates of a holder whose `key` does not change.
+pub(super) fn tls_of(key: &ClusterKey) -> TlsOptions {
+    let text = key.text();
+    TlsOptions::from_key_texts(move || (text.clone(), String::new()))
+}
+
+impl Ring {
+    pub(super) fn new(seed: [u8; 32], created: Duration, size: NodeId, lifetime: Duration) -> Self {
+        let of_operator = create(seed, 0, created);
+        let of_nodes = (1..=size).map(|id| (id, of_operator.text())).collect();
+        let files = Arc::new(Mutex::new(Files { of_operator, of_nodes, flags: BTreeMap::new() }));
+        Self { seed, created, size, lifetime, files }
+    }
+
+    /// A key that has nothing to do with the first one.
+    pub(super) fn another(&self, number: u8) -> ClusterKey {
+        create(self.seed, number, self.created)
+    }
+
+    pub(super) fn newest(&self) -> ClusterKey {
+        self.files.lock().of_operator.clone()
+    }
+
+    pub(super) fn give_clients(&self, key: &ClusterKey) {
+        self.files.lock().of_operator = key.clone();
+    }
+
+    pub(super) fn install(&self, id: NodeId, key: &ClusterKey) {
+        self.files.lock().of_nodes.insert(id, key.text());
+    }
+
+    /// Sets the flags for the next start of node `id`.
+    pub(super) fn set_flags(&self, id: NodeId, flags: Flags) {
+        self.files.lock().flags.insert(id, flags);
+    }
+
+    pub(super) fn configure(&self, options: &mut NodeOptions) {
+        let (id, files) = (options.id, Arc::clone(&self.files));
+        options.ensemble = (1..=self.size).map(|id| format!("{}:5010", host(id))).collect();
+        let Flags::Keyed { raft, http } = self.files.lock().flags[&id] else {
+            options.insecure = true;
+            return;
+        };
+        let source = move || (files.lock().of_nodes[&id].clone(), String::new());
+        let mut tls = TlsOptions::from_key_texts(source).with_certificate_lifetime(self.lifetime);
+        (tls.mode, tls.http_mode) = (raft, Some(http));
+        options.tls = Some(tls);
+        options.admin_token = Some(Secret::new(ADMIN_TOKEN.to_owned()));
+    }
+
+    /// TLS without a certificate. Everyone may know the authorities.
+    pub(super) fn of_client(&self) -> TlsOptions {
+        let files = Arc::clone(&self.files);
+        TlsOptions::new(move || Ok(Pem::new(files.lock().of_operator.authorities(), "")))
+    }
+}
