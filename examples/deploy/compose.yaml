@@ -9,24 +9,16 @@ x-node: &node
   command:
     - node
     - --ensemble=1/yakt-1:5010,2/yakt-2:5010,3/yakt-3:5010,4/yakt-4:5010,5/yakt-5:5010
-    - --tls-cert=/etc/yakt/node.pem
-    - --tls-ca=/etc/yakt/ca.pem
-    - --auth
-    - --admin-token-file=/etc/yakt/admin.token
+    - --cluster-key=/etc/yakt/cluster.key
     # Only Kafka needs the other flags. Name the release of your oldest broker.
     - --kafka=0.0.0.0:5012
     - --kafka-release=4.4
-    # Plans ask this listener of the brokers for the sizes of partitions.
-    - --kafka-broker-listener=SSL
+    # A cluster of an earlier release enforces ACLs only with this flag.
     - --kafka-authorizer
-    # All brokers have one principal, so a new broker needs no restart of the nodes.
-    - --kafka-ssl-principal-mapping-rules=RULE:CN=[^,]+,OU=yakt-(node|broker-[0-9]+)/yakt-server/,DEFAULT
-    - --kafka-super-users=User:yakt-server;User:CN=admin,OU=yakt-admin
   # These are for commands such as `docker compose exec yakt-1 yakt status`.
   environment:
     YAKT_ADDR: "localhost:5011"
-    YAKT_TLS_CA: /etc/yakt/ca.pem
-    YAKT_TOKEN_FILE: /etc/yakt/admin.token
+    YAKT_CLUSTER_KEY: /etc/yakt/cluster.key
   # Without --ready, the check would fail in all containers when one node or broker is down.
   healthcheck:
     test: ["CMD", "/usr/local/bin/yakt", "health", "--ready"]
@@ -41,7 +33,7 @@ x-node: &node
   ulimits:
     nofile: 8192
 
-# The certificates are mounted as a folder, because a mounted file does not show its replacement.
+# The key is mounted in a folder, because a mounted file does not show its replacement.
 services:
   yakt-1:
     <<: *node

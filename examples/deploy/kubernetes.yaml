@@ -98,28 +98,20 @@ spec:
             - --ensemble=3/yakt-2.nodes.yakt.svc:5010
             - --ensemble=4/yakt-3.nodes.yakt.svc:5010
             - --ensemble=5/yakt-4.nodes.yakt.svc:5010
-            - --tls-cert=/etc/yakt/node.pem
-            - --tls-ca=/etc/yakt/ca.pem
-            - --auth
-            - --admin-token-file=/etc/yakt/admin.token
+            - --cluster-key=/etc/yakt/cluster.key
+            - --http-name=api.yakt.svc
             - --log-format=json
             # Only Kafka needs the other flags. Name the release of your oldest broker.
             - --kafka=0.0.0.0:5012
             - --kafka-release=4.4
-            # Plans ask this listener of the brokers for the sizes of partitions.
-            - --kafka-broker-listener=SSL
+            # A cluster of an earlier release enforces ACLs only with this flag.
             - --kafka-authorizer
-            # All brokers have one principal, so a new broker needs no restart of the nodes.
-            - --kafka-ssl-principal-mapping-rules=RULE:CN=[^,]+,OU=yakt-(node|broker-[0-9]+)/yakt-server/,DEFAULT
-            - --kafka-super-users=User:yakt-server;User:CN=admin,OU=yakt-admin
           # These are for commands such as `kubectl exec yakt-0 -- yakt status`.
           env:
             - name: YAKT_ADDR
               value: "localhost:5011"
-            - name: YAKT_TLS_CA
-              value: /etc/yakt/ca.pem
-            - name: YAKT_TOKEN_FILE
-              value: /etc/yakt/admin.token
+            - name: YAKT_CLUSTER_KEY
+              value: /etc/yakt/cluster.key
           ports:
             - name: raft
               containerPort: 5010

@@ -161,7 +161,16 @@ class Site:
         return self.operator.execute("bash", "-euc", script)
 
     def token(self):
-        return (self.pki / "admin.token").read_text().strip()
+        """An admin's token. The cluster must serve before the first call."""
+        path = self.pki / "admin.token"
+        if not path.exists():
+            addrs = ",".join(f"{node.name}:{HTTP}" for node in self.nodes)
+            create = f"yakt tokens create admin-$RANDOM --role admin --addr {addrs} --cluster-key pki/cluster.key"
+            path.write_text(until("an admin has a token", lambda: self.shell(create).stdout))
+        return path.read_text().strip()
+
+    def create_key(self, block):
+        output(self.shell(files.readme(block) + "yakt key ca pki/cluster.key >pki/ca.pem"))
 
     def add_node(self, name, command, variables):
         node = Host(self, name)
@@ -171,7 +180,7 @@ class Site:
 
     def add_machines(self):
         """Installs the unit's files on the five machines of yakt.toml."""
-        output(self.shell(files.readme("systemd")))
+        self.create_key("systemd")
         unit, settings = files.unit(), files.text("yakt.toml")
         for name in files.machines():
             node = self.add_node(name, shlex.split(unit["ExecStart"]), {})
@@ -180,9 +189,7 @@ class Site:
             self.copy_secrets(node)
 
     def copy_secrets(self, node):
-        shutil.copy(self.pki / f"{node.name.split('.')[0]}.pem", node.path("/etc/yakt/node.pem"))
-        for file in ("ca.pem", "admin.token"):
-            shutil.copy(self.pki / file, node.path("/etc/yakt"))
+        shutil.copy(self.pki / "cluster.key", node.path("/etc/yakt/cluster.key"))
 
     def start(self):
         for node in self.nodes:

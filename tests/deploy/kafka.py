@@ -54,13 +54,17 @@ class Broker(Host):
         until(
             "all nodes are controllers", lambda: node.execute("yakt", "kafka", "status").stdout.count("CONTROLLER") == 5
         )
-        shutil.copy(files.EXAMPLES / "broker.properties", site.operator.root)
-        enter = shlex.join(["env", *(f"{name}={value}" for name, value in node.environment().items())])
-        output(site.shell(f'{self.choices}in_node() {{ {enter} "$@"; }}\n{files.readme("broker files")}'))
+        output(self.follow("broker files", node))
         shutil.copytree(site.pki / "broker-1", self.path("/etc/yakt"))
         file = self.path("/etc/yakt/server.properties")
-        file.write_text(self.local(file.read_text().replace(str(node.root), "")))
+        file.write_text(self.local(file.read_text().replace(str(site.operator.root), "")))
         return dict(line.split("=", 1) for line in files.lines(file.read_text()))
+
+    def follow(self, block, node):
+        """Runs a block of the README, whose `in_node` enters `node`."""
+        enter = shlex.join(["env", *(f"{name}={value}" for name, value in node.environment().items())])
+        text = files.readme(block).replace("0.0.0.0", self.ip)
+        return self.site.shell(f'{self.choices}in_node() {{ {enter} "$@"; }}\n{text}')
 
     def start(self):
         hosts = self.environment()["NSS_WRAPPER_HOSTS"]

@@ -19,12 +19,12 @@ class Containers(Case):
         site, settings = self.site, Broker(self.site, engine).create_files()
         servers = settings["controller.quorum.bootstrap.servers"].split(",")
         self.assertEqual(servers, [f"{node.name}:{KAFKA}" for node in site.nodes])
-        for name in ("super.users", "ssl.principal.mapping.rules"):
-            self.assertIn(f"--kafka-{name.replace('.', '-')}={settings[name]}", site.nodes[0].command)
+        self.assertIn("StandardAuthorizer", settings["authorizer.class.name"])
         # A client does not become a super user by its name.
-        output(site.shell("yakt cert broker 27 --dir pki; yakt cert client yakt-server --dir pki"))
+        for subject in ("broker 1", "broker 27", "client yakt-admin"):
+            output(site.shell(f"yakt cert {subject} --dir pki --cluster-key pki/cluster.key"))
         for node in site.nodes:
-            errors = [describe_controllers(node, user) for user in ("broker-1", "broker-27", "yakt-server")]
+            errors = [describe_controllers(node, user) for user in ("broker-1", "broker-27", "yakt-admin")]
             self.assertEqual(errors, [0, 0, CLUSTER_AUTHORIZATION_FAILED])
 
     def assert_serves_a_real_broker(self, engine):
@@ -34,13 +34,13 @@ class Containers(Case):
         broker.start()
         # The broker must find the next leader by its name.
         site.nodes[until("a node leads", lambda: site.nodes[0].cluster()["leader"]) - 1].stop()
-        created = site.shell(broker.choices + files.readme("broker use"))
+        node = next(it for it in site.nodes if it.child.poll() is None)
+        created = broker.follow("broker use", node)
         self.assertIn("Created topic orders", output(created))
         topic = f"--bootstrap-server {broker.name}:{BROKER} --command-config pki/admin.properties --topic orders"
         output(site.shell(f"echo hello | kafka-console-producer.sh {topic} --sync"))
         read = site.shell(f"kafka-console-consumer.sh {topic} --partition 0 --offset 0 --max-messages 1")
         self.assertIn("hello", output(read).splitlines())
-        node = next(it for it in site.nodes if it.child.poll() is None)
         size = next(broker.root.rglob("orders-0/*.log")).stat().st_size
 
         def planned_bytes():
@@ -52,7 +52,7 @@ class Containers(Case):
 class Compose(Containers):
     def add_containers(self):
         site, (compose,) = self.site, files.yaml("compose.yaml")
-        output(site.shell(files.readme("compose")))
+        site.create_key("compose")
         volumes = []
         for name, service in compose["services"].items():
             self.assertEqual(service["hostname"], name)
@@ -93,7 +93,7 @@ class Kubernetes(Containers):
 
     def add_pods(self):
         site, spec, metadata = self.site, self.set["spec"], self.set["metadata"]
-        output(site.shell(files.readme("kubernetes")))
+        site.create_key("kubernetes")
         mounts = {it["name"]: it["mountPath"] for it in self.container["volumeMounts"]}
         self.volume = mounts[spec["volumeClaimTemplates"][0]["metadata"]["name"]]
         variables = VARIABLES | {it["name"]: it["value"] for it in self.container["env"]}
@@ -101,8 +101,7 @@ class Kubernetes(Containers):
             name = f"{metadata['name']}-{ordinal}.{spec['serviceName']}.{metadata['namespace']}.svc"
             pod = site.add_node(name, ENTRYPOINT + self.container["args"], variables)
             self.give_empty_volume(pod)
-            for file in ("ca.pem", "node.pem", "admin.token"):
-                shutil.copy(site.pki / file, pod.path(f"{mounts['secrets']}/{file}"))
+            shutil.copy(site.pki / "cluster.key", pod.path(f"{mounts['secrets']}/cluster.key"))
         return site.nodes
 
     def give_empty_volume(self, pod):

@@ -75,7 +75,7 @@ class Prometheus(Case):
         # The nodes try each other's Kafka addresses, so each must advertise the name in its certificate.
         for node in site.nodes:
             node.variables["YAKT_NODE_KAFKA"] = f"{node.name}:5012"
-        output(site.shell("yakt cert client tool --role admin --dir pki"))
+        output(site.shell("yakt cert client tool --role admin --dir pki --cluster-key pki/cluster.key"))
         site.start()
         self.start_prometheus()
         until("Prometheus scrapes five nodes", lambda: self.values("sum(up)") == [5])

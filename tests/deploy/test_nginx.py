@@ -41,7 +41,7 @@ class Nginx(Case):
         site, settings = self.site, files.text("nginx.conf")
         site.add_machines()
         self.proxy = proxy = Host(site, re.search(r"server_name (.+);", settings)[1])
-        output(site.shell(f"yakt cert node proxy --host {proxy.name} --dir pki"))
+        output(site.shell(f"yakt cert node proxy --host {proxy.name} --dir pki --cluster-key pki/cluster.key"))
         for file in ("proxy.pem", "ca.pem"):
             shutil.copy(site.pki / file, proxy.path(f"/etc/nginx/yakt/{file}"))
         settings = proxy.local(settings).replace("listen 443", f"listen {proxy.ip}:{PROXY}")

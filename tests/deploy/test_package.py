@@ -75,7 +75,7 @@ class Debian(Installation):
 
     def test_five_nodes_keep_their_data_through_an_upgrade_a_removal_and_a_purge(self):
         site = self.site
-        output(site.shell(files.readme("systemd")))
+        site.create_key("systemd")
         for name in files.machines():
             node = site.add_node(name, [], {})
             install(node)
