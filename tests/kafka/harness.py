@@ -257,8 +257,11 @@ class Case(unittest.TestCase):
     def running_node(self):
         return next(node for node, process in self.nodes.items() if process.runs())
 
+    def connect(self, node):
+        return http.client.HTTPConnection(self.addr(node, 1), timeout=10)
+
     def ask(self, method, path, body=None, node=None):
-        connection = http.client.HTTPConnection(self.addr(node or self.running_node(), 1), timeout=10)
+        connection = self.connect(node or self.running_node())
         try:
             connection.request(method, path, body and json.dumps(body), {"Content-Type": "application/json"})
             answer = connection.getresponse()

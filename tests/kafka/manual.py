@@ -15,6 +15,8 @@ SCRIPTS = {
     "kafka-delegation-tokens.sh": TOOLS + "DelegationTokenCommand",
     "kafka-dump-log.sh": TOOLS + "DumpLogSegments",
     "kafka-features.sh": TOOLS + "FeatureCommand",
+    "kafka-get-offsets.sh": TOOLS + "GetOffsetShell",
+    "kafka-producer-perf-test.sh": TOOLS + "ProducerPerformance",
     "kafka-topics.sh": TOOLS + "TopicCommand",
     "kafka-metadata-quorum.sh": TOOLS + "MetadataQuorumCommand",
 }

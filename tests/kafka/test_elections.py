@@ -78,7 +78,8 @@ class Elections(Brokers):
         tool(TOOLS + "LeaderElectionCommand", "--bootstrap-server", first.addr, *words)
         self.yakt("configs", "set", "topic:config", "unclean.leader.election.enable=true")
         until("the controller elects", lambda: self.leader_of("config"))
-        self.assertIn("broker 3 has a NEWER log", self.yakt("partitions", "elect", "named", "--unclean", "--leader", 1))
+        named = self.yakt("partitions", "elect", "named", "--unclean", "--leader", 1, "--yes")
+        self.assertIn("broker 3 has a NEWER log", named)
         self.assertIn(f"broker 3 has the newest log ({logs})", self.yakt("brokers", "repair", 2, "--yes"))
         self.assert_leads(first, "named", (0, 21))
         for topic in set(topics) - {"named"}:
@@ -124,7 +125,7 @@ class Elections(Brokers):
             self.assert_leads(first, topic, (0, 11))
         self.assert_leads(first, "expired", (11, 11))
         self.assertIsNone(self.leader_of("lost"))
-        self.assertIn("broker 1 has an empty log", self.yakt("partitions", "elect", "lost", "--unclean"))
+        self.assertIn("broker 1 has an empty log", self.yakt("partitions", "elect", "lost", "--unclean", "--yes"))
         self.assert_leads(second, "lost", (0, 1))
 
     @slow
@@ -149,7 +150,8 @@ class Elections(Brokers):
         second.start()
         third.start().wait()
         second.wait()
-        self.assertRegex(self.yakt("partitions", "elect", "t", "--unclean"), r"(?s)no listener MISSING.*GUESS")
+        said = self.yakt("partitions", "elect", "t", "--unclean", "--yes")
+        self.assertRegex(said, r"(?s)no listener MISSING.*GUESS")
         self.assert_leads(second, "t", (0, 10))
 
     @slow
@@ -351,7 +353,7 @@ class LeftOutBroker(Brokers):
         self.rescue(self.first.directories[0], self.second.directories[0], "--again")
         self.restart_without_metadata(self.first)
         self.nodes[1].wait_for('only an operator can choose.*partition="ones-1"')
-        self.yakt("partitions", "elect", "ones", 1, "--unclean", "--leader", 2)
+        self.yakt("partitions", "elect", "ones", 1, "--unclean", "--leader", 2, "--yes")
         until("the chosen log is served", lambda: wire.offsets(self.second.addr, "ones", 1) == (0, 3))
         self.assert_nothing_is_lost()
 
@@ -368,7 +370,7 @@ class LeftOutBroker(Brokers):
         self.assertIn("disputed_partitions", self.problems())
         plan = self.yakt("partitions", "elect", "--all", "--unclean", "--dry-run")
         self.assertIn("may LACK messages of broker 2", plan)
-        self.yakt("partitions", "elect", "contested", 0, "--unclean", "--leader", 2)
+        self.yakt("partitions", "elect", "contested", 0, "--unclean", "--leader", 2, "--yes")
         self.assert_nothing_is_lost()
 
     @slow
@@ -381,5 +383,5 @@ class LeftOutBroker(Brokers):
         self.assert_leads(self.first, "ones", (0, 11))
         plan = self.yakt("partitions", "elect", "contested", "--unclean", "--dry-run")
         self.assertIn("may LACK messages of broker 2", plan)
-        self.yakt("partitions", "elect", "contested", "--unclean", "--leader", 2)
+        self.yakt("partitions", "elect", "contested", "--unclean", "--leader", 2, "--yes")
         self.assert_leads(self.second, "contested", (0, 11))

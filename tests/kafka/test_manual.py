@@ -1,64 +1,118 @@
-"""The commands of docs/kafka.md and docs/operations/secure.md lead to running clusters."""
+"""The commands of docs/kafka.md lead to a secured cluster that needs no further step."""
 
+import http.client
 import re
+import ssl
 
 from harness import LEVELS_4_4, Process, until
 from manual import ManualCase
 
 SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule"
+MESSAGES = "--num-records 10 --record-size 10 --throughput -1"
 
 
-class Manual(ManualCase):
-    def test_the_steps_work_as_written(self):
-        for node, line in enumerate(self.block("nodes"), 1):
-            self.nodes[node] = Process(self, f"node-{node}", self.shell(f"exec {line}")).start()
+class KeyedCase(ManualCase):
+    def connect(self, node):
+        context = ssl.create_default_context(cafile=self.folder / "cluster.key")
+        context.load_cert_chain(self.folder / "tester.pem")
+        return http.client.HTTPSConnection(self.addr(node, 1), timeout=10, context=context)
+
+    def attempt(self, *lines):
+        return super().attempt(f"export YAKT_ADDR={self.addr(1, 1)} YAKT_CLUSTER_KEY=cluster.key", *lines)
+
+    def commands(self, name):
+        """The commands of a block, each as one line."""
+        return "\n".join(self.block(name)).replace("\\\n", "").splitlines()
+
+    def start_the_nodes(self, *preparation):
+        # The first node creates the key only beyond loopback.
+        key = "yakt-data/node-1/cluster.key"
+        self.must(f"yakt key create {key}", f"cp {key} .", "yakt cert client tester --role admin")
+        for node, line in enumerate(self.commands("nodes"), 1):
+            self.nodes[node] = Process(self, f"node-{node}", self.shell(*preparation, f"exec {line}")).start()
         self.wait_for_controllers([1, 2, 3])
-        *preparation, start = self.block("broker")
+
+    def start_broker(self, number, *preparation):
+        """The broker gets only its file. The commands of `preparation` may change that."""
+        [write], (store, start) = self.commands("broker file"), self.commands("broker")
+        write = write.replace("--broker-id 1", f"--broker-id {number}").replace("9092", str(self.port + 80 + number))
+        machine = f"machine-{number}"
+        self.must(write, *preparation, f"mkdir {machine}", f"mv server.properties {machine}", f"cd {machine}", store)
+        return Process(self, f"broker-{number}", self.shell(f"cd {machine}", f"exec {start}")).start()
+
+    def wait_for(self, broker, starts=1):
+        until("the broker starts", lambda: broker.output().count("Kafka Server started") >= starts or not broker.runs())
+        self.assertTrue(broker.runs(), broker.output()[-3000:])
+
+    def client(self, name, broker=1):
+        return f"--bootstrap-server 127.0.0.1:{self.port + 80 + broker} --command-config {name}.properties"
+
+
+class Manual(KeyedCase):
+    def test_the_steps_work_as_written(self):
+        count = {name: len(self.commands(name)) for name in ("nodes", "broker file", "broker", "use")}
+        self.assertEqual(count["nodes"] + 3 * (count["broker file"] + count["broker"]) + count["use"], 15)
+        self.start_the_nodes()
         settings = [f"echo {line} >> server.properties" for line in self.block("settings", "kafka/troubleshoot")]
-        broker = Process(self, "broker", self.shell(*preparation, *settings, f"exec {start}")).start()
-        until("the broker starts", lambda: "Kafka Server started" in broker.output() or not broker.runs())
-        self.assertRegex(self.must(*self.block("use")), r"(?s)Created topic orders.*LeaderId: +300\d.*ALIVE")
+        brokers = [self.start_broker(1), self.start_broker(2), self.start_broker(3, *settings)]
+        for broker in brokers:
+            self.wait_for(broker)
+        self.assertRegex(self.must(*self.block("use")), r"(?s)Created topic orders.*User:CN=alice")
+        self.assertRegex(self.must(*self.block("defaults")), r"(?s)LeaderId: +300\d.*ALIVE")
         self.assertEqual(self.levels(), LEVELS_4_4)
         for node in self.nodes:
-            self.assertIn(self.addr(node, 2), (self.folder / "server.properties").read_text())
+            self.assertIn(self.addr(node, 2), (self.folder / "machine-1/server.properties").read_text())
+        self.must("yakt kafka config --client alice > alice.properties")
+        create = f"kafka-topics.sh {self.client('alice')} --create --topic"
+        self.must(f"{create} orders-of-alice")
+        self.assertIn("TopicAuthorizationException", self.attempt(f"{create} payments")[1])
+        self.lose_power(*brokers[:2])
+        self.heal(brokers[2])
+        self.assert_no_faults(*brokers)
+
+    def lose_power(self, first, second):
+        """The last leader returns without its messages, and with a certificate that ends soon."""
+        self.create("kept", [1, 2])
+        self.wait_in_sync("kept")
+        self.must(f"kafka-producer-perf-test.sh {self.client('admin')} --topic kept {MESSAGES}")
+        for number, broker in ((2, second), (1, first)):
+            broker.kill()
+            until("the broker is fenced", lambda n=number: self.status(n) == "FENCED")
+        (self.folder / f"machine-1/kafka-data/kept-0/{0:020}.log").write_bytes(b"")
+        [renew] = self.block("renewal", "operations/secure")
+        self.must(renew.replace(">> ", "--days 5 >> machine-1/"))
+        for broker in (first, second):
+            self.wait_for(broker.start(), starts=2)
+        self.wait_in_sync("kept")
+        self.assertIn("kept:0:10", self.must(f"kafka-get-offsets.sh {self.client('admin')} --topic kept"))
+        self.assertIn("the certificate of broker 1 expires", self.attempt("yakt health")[1])
+
+    def heal(self, third):
+        self.create("healed", [3, 1])
+        self.wait_in_sync("healed")
+        disks = self.get("/describe_disks")
+        self.assertEqual((len(disks["directories"]), disks["unchecked"]), (3, None))
+        self.must("yakt heal on --after 10s")
+        third.kill()
+        until("the replica is replaced", lambda: sorted(self.partitions("healed")[0]["replicas"]) == [1, 2], 180)
 
 
-class SecuredManual(ManualCase):
-    def attempt(self, *lines):
-        """Signs in as the manual's admin first."""
-        return super().attempt(self.block("sign in", "operations/secure")[0], *lines)
 
-    def start_broker(self, name, *lines):
-        *preparation, start = lines
-        self.must(*preparation)
-        broker = Process(self, name, self.shell(f"exec {start}")).start()
-        until("the broker starts", lambda: "Kafka Server started" in broker.output() or not broker.runs())
-        self.assertTrue(broker.runs(), broker.output()[-3000:])
-        return broker
+class Passwords(KeyedCase):
+    def test_users_and_tokens_work_as_written(self):
+        secret, variable = self.block("token key", "kafka/tokens")
+        self.must(secret)
+        self.start_the_nodes(variable, "export YAKT_NODE_KAFKA_SUPER_USERS=User:broker-2")
+        self.must("echo second-secret >broker-2.password", *self.block("sasl user", "kafka/users"))
+        with_secret = self.block("token broker", "kafka/tokens")
+        first = self.start_broker(1, *with_secret)
+        self.wait_for(first)
+        self.must(*(it.replace("CN=alice,OU=kafka", "alice") for it in self.commands("use")), "yakt key ca > ca.pem")
 
-    def test_the_secured_cluster_works_as_written(self):
-        self.must(*self.block("certificates", "operations/secure"))
-        (self.folder / "yakt.toml").write_text("\n".join(self.block("secured file", "operations/secure")) + "\n")
-        self.must(*self.block("token key", "kafka/tokens"))
-        [line] = self.block("secured node", "operations/secure")
-        for node in range(1, 6):
-            own = line.replace("-i 1", f"-i {node}").replace("node-1", f"node-{node}")
-            own = own.replace(self.addr(1, 2), self.addr(node, 2))
-            self.nodes[node] = Process(self, f"node-{node}", self.shell(f"exec {own}")).start()
-        until("all nodes are controllers", lambda: self.attempt("yakt kafka status")[1].count("CONTROLLER") == 5)
-        self.must(*self.block("sign in", "operations/secure"))
-        self.must("echo second-secret >broker-2.password", *self.block("sasl user", "security"))
-        *preparation, start = self.block("secured broker", "operations/secure")
-        first = self.start_broker("broker-1", *preparation, *self.block("token broker", "kafka/tokens"), start)
-        self.assertIn("Created topic orders", self.must(*self.block("secured use", "operations/secure")))
-
-        # The second broker has no certificate for the nodes, and its clients use SCRAM.
-        (self.folder / "pki/broker-2.pem").symlink_to("broker-1.pem")
+        # The second broker signs in with a password, and its clients use SCRAM.
         clients = f"127.0.0.1:{self.port + 83}"
-        settings = (self.folder / "server.properties").read_text() + "\n".join(self.block("sasl broker", "security"))
-        (self.folder / "second.properties").write_text(f"""{settings.replace("PASSWORD", "second-secret")}
-            node.id=2
-            log.dirs=second-data
+        settings = "\n".join(self.block("sasl broker", "kafka/users")).replace("PASSWORD", "second-secret")
+        (self.folder / "further.properties").write_text(f"""{settings}
             listeners=SSL://127.0.0.1:{self.port + 82},SASL_SSL://{clients}
             sasl.enabled.mechanisms=SCRAM-SHA-512
             listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config={SCRAM} required;
@@ -66,20 +120,18 @@ class SecuredManual(ManualCase):
         (self.folder / "alice.properties").write_text(f"""
             security.protocol=SASL_SSL
             ssl.truststore.type=PEM
-            ssl.truststore.location=pki/ca.pem
+            ssl.truststore.location=ca.pem
             sasl.mechanism=SCRAM-SHA-512
             sasl.jaas.config={SCRAM} required username="alice" password="alice-secret";
         """)
-        admin = f"--bootstrap-server 127.0.0.1:{self.port + 81} --command-config admin.properties"
+        admin = self.client("admin")
         self.must(
             f"kafka-configs.sh {admin} --alter --user alice --add-config 'SCRAM-SHA-512=[password=alice-secret]'",
             f"kafka-configs.sh {admin} --alter --user alice --add-config producer_byte_rate=1024",
             f"kafka-configs.sh {admin} --alter --broker 1 --add-config listener.name.other.ssl.key.password=key-secret",
         )
-        storage = "kafka-storage.sh format --cluster-id=$(yakt kafka status | sed -n 's/^cluster id //p')"
-        second = self.start_broker(
-            "broker-2", f"{storage} --config second.properties", "kafka-server-start.sh second.properties"
-        )
+        second = self.start_broker(2, *with_secret, "cat further.properties >> server.properties")
+        self.wait_for(second)
         create = f"kafka-topics.sh --bootstrap-server {clients} --command-config alice.properties --create --topic"
         self.must(f"{create} orders-of-alice")
         self.assertIn("TopicAuthorizationException", self.attempt(f"{create} payments")[1])

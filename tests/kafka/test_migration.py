@@ -25,7 +25,9 @@ class RoundTrip(MigrationCase):
         self.start_load()
         shutil.copy(self.controllers[0].file, self.folder / "controller.properties")
         for node, line in enumerate("\n".join(self.block("shadow", PAGE)).replace("\\\n", "").splitlines(), 1):
-            self.nodes[node] = Process(self, f"node-{node}", self.shell(f"exec {line}")).start()
+            # On loopback, the first node makes no key.
+            local = line.replace("--cluster-key cluster.key", "")
+            self.nodes[node] = Process(self, f"node-{node}", self.shell(f"exec {local}")).start()
         self.wait_for_controllers([1, 2, 3])
         self.check("shadow")
         self.use_the_shadow()
@@ -222,12 +224,12 @@ class RescueManual(KraftCase):
         self.brokers[0].send("orders")
         shutil.copy(self.controllers[0].file, self.folder / "controller.properties")
         self.lose_the_controllers()
-        rescue, start = self.block("import", "kafka/rescue")
-        self.must(rescue)
+        *rescue, start = self.block("import", "kafka/rescue")
+        self.must(*rescue)
         node = Process(self, "node-1", self.shell(f"exec {start.replace('127.0.0.1:5010', self.addr(1))}")).start()
         self.create_in_kafka("rescued", self.brokers)
 
-        self.must(*self.block("export", PAGE))
+        self.must("export YAKT_CLUSTER_KEY=cluster.key", *self.block("export", PAGE))
         node.stop()
         self.start_the_export()
         self.lose_the_controllers()

@@ -61,7 +61,7 @@ class DeafVoter(SealCase):
 
     def take_over(self, release):
         deaf = self.start_with_a_deaf_voter(release)
-        self.expect("takeover", 0, "YAKt controls the cluster")
+        self.expect("takeover --yes", 0, "YAKt controls the cluster")
         self.wait_for_proofs()
         self.assertRegex(self.nodes[1].output(), rf"controller={deaf.number} .*Missed")
         self.assert_no_election_without_the_nodes()
@@ -73,7 +73,7 @@ class SilentVoter(SealCase):
     def test_a_deaf_voter_that_sleeps_through_the_takeover_cannot_win(self):
         deaf = self.start_with_a_deaf_voter("3.9.2")
         deaf.child.send_signal(signal.SIGSTOP)
-        self.expect("takeover", 0, "YAKt controls the cluster")
+        self.expect("takeover --yes", 0, "YAKt controls the cluster")
         others = ",".join(str(it.number) for it in self.controllers if it is not deaf)
         self.expect(f"handback --yes --controllers {others}", 1, f"add --stopped {deaf.number}")
         # It can fetch, but cannot be probed.
@@ -90,7 +90,7 @@ class SilentVoter(SealCase):
         self.start_gated()
         self.controllers[2].kill()
         self.wait_until_ready("takeover")
-        self.expect("takeover", 0, "YAKt controls the cluster")
+        self.expect("takeover --yes", 0, "YAKt controls the cluster")
         self.expect("handback --controllers 0,1 --stopped 9", 1, "9 is the id of neither")
         # Its relay accepts connections, so the nodes cannot know that it is dead.
         self.expect("handback --controllers 0,1 --stopped 2 --dry-run", 0, "all checks passed")
@@ -105,7 +105,7 @@ class ReleasedSeal(SealCase):
     def take_over_with_the_release(self):
         self.program = Path(os.environ["YAKT_RELEASES"], "0.4.0", "yakt")
         deaf = self.start_with_a_deaf_voter("3.9.2")
-        self.expect("takeover", 0, "leading")
+        self.expect("takeover --yes", 0, "leading")
         self.create_in_kafka(next(MARKS), self.brokers)
         self.assertFalse(self.has_read_the_seal(deaf))
         self.nodes[1].command[0] = PROGRAM
@@ -116,7 +116,7 @@ class ReleasedSeal(SealCase):
         deaf.child.send_signal(signal.SIGSTOP)
         self.create_in_kafka(next(MARKS), self.brokers)
         self.restart_node(self.nodes[1])
-        self.expect("takeover", 1, f"controller {deaf.number} .* could become a second leader")
+        self.expect("takeover --yes", 1, f"controller {deaf.number} .* could become a second leader")
         self.expect(f"retire {deaf.number}", 1, "without having read the seal")
         deaf.child.send_signal(signal.SIGCONT)
         self.wait_for_proofs()
@@ -131,7 +131,7 @@ class ReleasedSeal(SealCase):
         until("the deaf voter leads", lambda: self.kafka_leader() is deaf)
         self.restart_node(self.nodes[1])
         self.assertRegex(self.problem("rival_quorum"), rf"controller {deaf.number} leads a second quorum.*so stop ")
-        self.expect("takeover", 1, "second quorum")
+        self.expect("takeover --yes", 1, "second quorum")
         self.assert_no_faults(*self.controllers)
         for controller in self.controllers:
             controller.kill()

@@ -76,7 +76,7 @@ class LateVoterWithAcls(MigrationCase):
         late = self.controllers[2]
         late.kill()
         self.wait_until_ready("takeover")
-        run(self.kafka_command("takeover"))
+        run(self.kafka_command("takeover", "--yes"))
         others = ",".join(str(it.number) for it in self.controllers[:2])
         warning = run(self.kafka_command("handback", "--dry-run", "--controllers", others))
         self.assertIn(f"controller {late.number}: left out while silent", warning)
