@@ -159,15 +159,19 @@ impl<A, E: Env> Remote<A, E> {
         self.check_cluster(&mut connection).await?;
         let answer = connection.send(request).await;
         let answer = answer.map_err(|error| error.of_request(connection.addr(), is_change))?;
+        let status = answer.status();
+        let error =
+            (!status.is_success()).then(|| ClientError::of_answer(status.as_u16(), answer.body()));
+        // A new connection presents the certificate that the client has now.
+        let is_outdated = |it: &&ClientError| !is_new && it.code() == Some("invalid_certificate");
+        if let Some(error) = error.as_ref().filter(is_outdated) {
+            return Err(ClientError::NoAnswer(error.to_string()));
+        }
         self.pool.keep(connection);
         if is_new {
             self.pool.reconnected.send_replace(());
         }
-        let status = answer.status();
-        if status.is_success() {
-            return Ok(answer.into_body());
-        }
-        let error = ClientError::of_answer(status.as_u16(), answer.body());
+        let Some(error) = error else { return Ok(answer.into_body()) };
         // A proxy may fail after it has passed the request on.
         let is_of_proxy = matches!(error, ClientError::NoAnswer(_));
         if is_change && (is_of_proxy || status == StatusCode::GATEWAY_TIMEOUT) {

@@ -165,7 +165,7 @@ fn only_a_start_that_cannot_be_a_lost_disk_founds_a_cluster() {
     assert_refused(&cluster);
     let init = format!("init -i 1 -a {} --data node-1 {}", cluster.node(1).raft, KEY[0]);
     assert!(succeeds(&cluster, &words(&init)).contains("new cluster"));
-    assert!(exits(&cluster, procedure::yakt(&cluster, &words(&init))).contains("already belongs"));
+    procedure::refuses(&cluster, &words(&init), "already belongs");
     (1..=2).for_each(|id| cluster.run(id, line(&cluster, id, KEY[0])));
     wait_for_voters(&cluster, &KEY, 2);
     assert!(attempt(&cluster, "topics list", &["--tls-ca=cluster.key"]).is_err());

@@ -374,7 +374,7 @@ fn a_restored_cluster_is_confirmed_unless_kafka_leads() {
     pair.kafka.script().lead(1 << 30);
     pair.run("kafka takeover", 1, "controller 100 leads");
     pair.kafka.script().leader = before;
-    pair.run("kafka takeover", 0, "YAKt controls the cluster");
+    pair.run("kafka takeover --yes", 0, "YAKt controls the cluster");
     pair.kafka.script().lead(1 << 30);
     pair.reports("rival_quorum");
 }

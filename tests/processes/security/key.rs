@@ -8,8 +8,8 @@ use yakt::transport::TlsOptions;
 
 use super::load::Load;
 use super::{KEY, attempt, exits, file, wait_for_voters, words};
-use crate::cluster::{Cluster, wait_for};
-use crate::procedure::{follow_script, script, succeeds};
+use crate::cluster::{Cluster, Process, wait_for};
+use crate::procedure::{self, follow_script, script, succeeds};
 use crate::{kafka_client, scratch_dir, yakt};
 
 fn command(cluster: &Cluster, id: u64, flags: &[&str]) -> Command {
@@ -78,6 +78,9 @@ fn nodes_renew_their_certificates_and_replace_their_key_under_load() {
         (load(&cluster), || fs::read_to_string(file(&cluster, "cluster.key")).unwrap());
     let reloads =
         |node: &crate::cluster::Node| node.log().matches("reloaded the certificates").count();
+    let mut watch = procedure::yakt(&cluster, &["watch", KEY[0]]);
+    watch.env("YAKT_ADDR", cluster.node(1).http.to_string());
+    let mut watch = Process::start(&mut watch, &file(&cluster, "watch.log"));
     // The third renewal comes after the end of the first certificate.
     wait_for("three renewals", || cluster.nodes().iter().all(|it| reloads(it) >= 3).then_some(()));
     load.wait_for_progress(30);
@@ -99,6 +102,11 @@ fn nodes_renew_their_certificates_and_replace_their_key_under_load() {
         load.wait_for_progress(30);
     }
     load.finish();
+    attempt(&cluster, "configs set brokers log.roll.ms=424242", &KEY).unwrap();
+    wait_for("the watch goes on", || {
+        assert!(watch.ended().is_none(), "{:?}", watch.log().lines().last());
+        watch.log().find("424242")
+    });
     assert!(is_private(&cluster, "cluster.key"));
     wait_for_health(&cluster, &KEY);
     let said = attempt(&cluster, "topics list", &["--cluster-key=former.key"]).unwrap_err();
@@ -122,11 +130,11 @@ fn a_running_cluster_gets_a_key_and_lists_its_callers_before_it_refuses_them() {
     let plain = Load::start(&cluster, None, None);
     roll(&mut cluster, "allow", &[], &plain);
     roll(&mut cluster, "prefer", &KEY, &plain);
-    let load = load(&cluster);
     plain.finish();
+    let load = load(&cluster);
     assert!(wait_for_health(&cluster, &KEY).contains("every HTTP client is an admin"));
     let said = attempt(&cluster, "enforce", &KEY).unwrap_err();
-    assert!(said.contains("/alter_configs") && said.contains("nothing was changed"), "{said}");
+    assert!(said.contains("anonymous") && said.contains("nothing was changed"), "{said}");
     assert!(attempt(&cluster, "enforce --yes", &[]).unwrap_err().contains("lock yourself out"));
     assert_eq!(cluster.node(2).status("/get_topics"), 200);
 
