@@ -169,7 +169,7 @@ fn the_updates_of_a_node_that_could_not_start_end() {
         let options = NodeOptions::new(1, "127.0.0.1:0", "127.0.0.1:0", "/dev/null/data");
         let node = Node::<_, Locks>::new(TokioEnv, options);
         node.run().await.unwrap_err();
-        assert_eq!(node.status_updates().count().await, 1);
+        assert_eq!(node.status_updates(true).count().await, 1);
     });
 }
 

@@ -204,7 +204,11 @@ impl Folder {
                     named[1].display()
                 )
             })?;
-        let found = Certificate::all_in(&read_pem(path)?)
+        // The settings from `yakt kafka config` have escaped line ends. The last certificate counts.
+        let text = read_pem(path)?;
+        let chain =
+            text.lines().rev().find_map(|it| it.strip_prefix("ssl.keystore.certificate.chain="));
+        let found = Certificate::all_in(&chain.map_or(text.clone(), |it| it.replace("\\n", "\n")))
             .map_err(|error| format!("{}: {error}", path.display()))?;
         if found.is_empty() {
             Err(format!("{} has no certificate", path.display()).into())
@@ -272,8 +276,13 @@ fn revoke(folder: &Folder, files: &[PathBuf]) -> Result<(), Failure> {
         &folder.open()?.revoke(&earlier, &revoked, TokioEnv.wall_clock())?,
         PUBLIC,
     )?;
+    let place = if folder.1.is_some() {
+        "beside the key of a node"
+    } else {
+        "to each node, beside its authority, or to its --tls-crl; append it if that has another authority's list"
+    };
     print::result(format_args!(
-        "revoked {}; copy {} to each node, beside its key or authority, or to its --tls-crl; append it if that has another authority's list",
+        "revoked {}; copy {} {place}",
         revoked.iter().map(|it| it.subject.as_str()).collect::<Vec<_>>().join(" and "),
         path.display()
     ))

@@ -61,7 +61,7 @@ pub(super) async fn run(Args { dry_run, yes, remote }: Args) -> Result<(), Failu
     let is_harmless = rows.is_empty() && doubts.is_empty();
     if !rows.is_empty() {
         let columns = ["node", "port", "caller", "address", "requests", "would be refused"];
-        print::result(table::table(columns, rows.into_iter()))?;
+        print::result(table::table(columns, rows))?;
     }
     doubts.iter().try_for_each(print::result)?;
     if is_harmless {

@@ -43,7 +43,8 @@ pub(super) async fn with_new_key<S: Extension>(options: NodeOptions) -> Result<(
     Node::<_, S::Machine>::new(TokioEnv, options).init().await?;
     tracing::warn!(
         key = %path.display(),
-        "created the cluster's key; copy it to the other nodes for --cluster-key, and name it in \
+        "created a new cluster and its key. If this node has been a member before, stop it, and check \
+         --data. Otherwise copy the key to the other nodes for --cluster-key, and name it in \
          YAKT_CLUSTER_KEY for commands"
     );
     Ok(())
@@ -51,11 +52,17 @@ pub(super) async fn with_new_key<S: Extension>(options: NodeOptions) -> Result<(
 
 /// `yakt init`.
 pub(super) async fn init<S: Extension>(args: Args<S::NodeFlags>) -> Result<(), Failure> {
-    let options = Settings::<S>::of(&args)?.options;
-    let (id, data) = (options.id, std::path::absolute(&options.data)?);
-    Node::<_, S::Machine>::new(TokioEnv, options).init().await?;
+    let settings = Settings::<S>::of(&args)?;
+    let (id, data) = (settings.options.id, std::path::absolute(&settings.options.data)?);
+    let key = if makes_key(&settings).await? {
+        with_new_key::<S>(settings.options).await?;
+        format!(", with its key in {KEY_FILE}")
+    } else {
+        Node::<_, S::Machine>::new(TokioEnv, settings.options).init().await?;
+        String::new()
+    };
     print::result(format_args!(
-        "new cluster in {}; start node {id} with `{PROGRAM} node` and the same options",
+        "new cluster in {}{key}; start node {id} with `{PROGRAM} node` and the same options",
         data.display()
     ))
 }

@@ -97,6 +97,7 @@ pub(super) async fn run<S: Extension>(args: Args) -> Result<(), Failure> {
     }
     problems.extend(reported(&nodes));
     problems.extend(open_nodes(&remote, &cluster).await);
+    warnings.extend(different_keys(&remote, &cluster).await);
     problems.extend(current.problems);
     warnings.extend(current.warnings);
     if args.json {
@@ -187,6 +188,23 @@ async fn idle_members(
         Some(format!("node {}: {reason}", node.id))
     };
     join_all(cluster.nodes.iter().map(ask)).await.into_iter().flatten().collect()
+}
+
+/// Names each node's authorities, if the copies of the cluster's key differ.
+async fn different_keys(remote: &Endpoints, cluster: &ClusterStatus) -> Option<String> {
+    remote.ca.as_ref()?;
+    let ask = async |node: &MemberStatus| {
+        let checks =
+            remote.node(&remote.of_member(&node.http)).with_limit(SURVEY_LIMIT).checks().await;
+        Some((node.id, checks.ok()?.key_authorities)).filter(|(_, names)| !names.is_empty())
+    };
+    let all: Vec<_> = join_all(cluster.nodes.iter().map(ask)).await.into_iter().flatten().collect();
+    let describe =
+        |(id, names): &(NodeId, Vec<String>)| format!("node {id} has {}", names.join(" and "));
+    all.iter().any(|(_, names)| *names != all[0].1).then(|| {
+        let each: Vec<_> = all.iter().map(describe).collect();
+        format!("the nodes' keys differ; copy the newest one to each: {}", each.join("; "))
+    })
 }
 
 /// Names the nodes that admit everybody, if other nodes do not.

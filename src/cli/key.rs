@@ -29,8 +29,26 @@ pub(crate) enum Command {
 #[derive(clap::Args)]
 pub(crate) struct File {
     /// The file of the key
-    #[arg(env = "YAKT_CLUSTER_KEY", hide_env_values = true)]
-    file: PathBuf,
+    #[arg(
+        env = "YAKT_CLUSTER_KEY",
+        hide_env_values = true,
+        required_unless_present = "cluster_key"
+    )]
+    file: Option<PathBuf>,
+    /// The same, as other commands take it
+    #[arg(long, value_name = "FILE")]
+    cluster_key: Option<PathBuf>,
+}
+
+impl Command {
+    fn file(&self) -> PathBuf {
+        let (Self::Create(it)
+        | Self::Ca(it)
+        | Self::Prepare(it)
+        | Self::Switch(it)
+        | Self::Finish(it)) = self;
+        it.cluster_key.clone().or_else(|| it.file.clone()).unwrap_or_default()
+    }
 }
 
 fn random() -> Result<ClusterKey, AuthorityError> {
@@ -58,40 +76,38 @@ pub(super) fn create(path: &Path) -> Result<(), Failure> {
 }
 
 pub(super) fn run(command: &Command) -> Result<(), Failure> {
-    let (path, changed, next) = match command {
-        Command::Create(File { file }) => {
+    let file = &command.file();
+    let (changed, next) = match command {
+        Command::Create(_) => {
             create(file)?;
             return print::result(format_args!(
                 "wrote {}; give it to each node with --cluster-key",
                 file.display()
             ));
         }
-        Command::Ca(File { file }) => return print::result(read(file)?.authorities().trim_end()),
-        Command::Prepare(File { file }) => (
-            file,
+        Command::Ca(_) => return print::result(read(file)?.authorities().trim_end()),
+        Command::Prepare(_) => (
             read(file)?.prepare(random()?),
             format!(
                 "Give all brokers and clients the new authorities. Then run `{PROGRAM} key switch`."
             ),
         ),
-        Command::Switch(File { file }) => (
-            file,
+        Command::Switch(_) => (
             read(file)?.switch(),
             format!(
                 "Give all brokers and clients new certificates. Then run `{PROGRAM} key finish`."
             ),
         ),
-        Command::Finish(File { file }) => (
-            file,
+        Command::Finish(_) => (
             read(file)?.finish(),
             "Brokers and clients trust the old key until you give them the authorities again."
                 .to_owned(),
         ),
     };
-    save_as_before(path, changed?.text().expose().as_bytes())
-        .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+    save_as_before(file, changed?.text().expose().as_bytes())
+        .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
     print::result(format_args!(
         "changed {}. Copy it to every node, and wait two seconds. {next}",
-        path.display()
+        file.display()
     ))
 }

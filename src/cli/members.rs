@@ -90,7 +90,7 @@ impl Change {
 pub(crate) async fn remove(RemoveArgs { node, change }: RemoveArgs) -> Result<(), Failure> {
     let (remote, asked) = change.node().await?;
     // The asked node may be the one that leaves. An earlier release has no key, and no such route.
-    let has_key = asked.checks().await.is_ok_and(|it| it.cluster_key);
+    let has_key = asked.checks().await.is_ok_and(|it| !it.key_authorities.is_empty());
     let cluster = asked.remove_member(node).await?;
     if change.dry_run {
         return print::result(format_args!("node {node} could be removed"));

@@ -112,7 +112,7 @@ impl Positional {
 impl Flags {
     pub(super) fn open(&self) -> Result<Endpoints, Failure> {
         let Self { addr, cluster_key, token_file, token, tls_ca, tls_cert, tls_key } = self.clone();
-        match (Settings { addr, cluster_key, token_file, token, tls_ca, tls_cert, tls_key }).open()
+        match (Settings { addr, token_file, token, cluster_key, tls_ca, tls_cert, tls_key }).open()
         {
             Ok(Opened { addrs, credentials, ca, key }) => {
                 Ok(Endpoints { addrs, credentials, ca, key })

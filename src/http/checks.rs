@@ -26,7 +26,7 @@ refusals! {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[schema(examples(json!({
     "tls": true,
-    "clusterKey": true,
+    "keyAuthorities": ["CN=YAKt CA 587ef856"],
     "authenticates": true,
     "authorizes": false,
     "kafkaSharesCertificates": true,
@@ -39,8 +39,8 @@ refusals! {
 pub(crate) struct CheckStatus {
     /// Whether the node has a certificate. Without one, it makes only the checks that its flags name.
     pub(crate) tls: bool,
-    /// Whether it has the cluster's key.
-    pub(crate) cluster_key: bool,
+    /// The authorities in its copy of the cluster's key, the signing one first. Empty without a key.
+    pub(crate) key_authorities: Vec<String>,
     /// Whether HTTP clients must sign in.
     pub(crate) authenticates: bool,
     /// Whether its Kafka port enforces ACLs. Null without that port.
@@ -67,7 +67,7 @@ impl CheckStatus {
         });
         Self {
             tls: posture.raft_tls.is_some(),
-            cluster_key: posture.has_key,
+            key_authorities: node.transport().key_authorities(),
             authenticates: posture.authenticates(),
             authorizes: posture.kafka.map(|_| posture.authorizes()),
             kafka_shares_certificates: posture.kafka.is_some_and(|it| it.shares_certificates),

@@ -143,7 +143,9 @@ impl From<ProposeError> for Problem {
             ProposeError::TooOld(reason) => Self::new(Code::NO_LEADER, reason),
             ProposeError::MachineFault(reason) => Self::new(Code::MACHINE_FAULT, reason),
             // Any other code would tell the caller that nothing was changed.
-            ProposeError::OutputLost(_) => Self::new(Code::OUTCOME_UNKNOWN, error.to_string()),
+            ProposeError::OutputLost(_) | ProposeError::KeyForgotten => {
+                Self::new(Code::OUTCOME_UNKNOWN, error.to_string())
+            }
             ProposeError::QuotaExceeded { .. } => Self::new(
                 Code::QUOTA_EXCEEDED,
                 format!(
@@ -151,7 +153,6 @@ impl From<ProposeError> for Problem {
                      every node with a larger --quota"
                 ),
             ),
-            ProposeError::KeyForgotten => Self::new(Code::OUTCOME_UNKNOWN, error.to_string()),
             ProposeError::Unknown => Self::new(
                 Code::OUTCOME_UNKNOWN,
                 "the change may have been made, or may still be made; if the request had an \

@@ -386,7 +386,7 @@ mod tests {
     #[test]
     fn no_other_key_displaces_that_of_a_deletion() {
         let mut table = IdempotencyTable::default();
-        let deletion = key(&format!("a{OF}{ANYONE}{DELETES}"));
+        let [_, deletion] = Applicant { name: None, deletes: true }.own(&key("a"));
         table.remember(at(0), &deletion, &Bytes::new(), 2);
         for second in 1..9 {
             table.remember(at(second), &key(&second.to_string()), &Bytes::new(), 2);

@@ -17,6 +17,9 @@ pub(crate) const TOKENS_MAX: usize = 1_000;
 /// The SHA-256 digest of a token's secret.
 pub(crate) type Digest = [u8; 32];
 
+/// Largest number of revoked certificates in the state.
+pub(crate) const CERTIFICATES_MAX: usize = 100_000;
+
 /// A token, without its secret. Its times are cluster time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
@@ -75,11 +78,13 @@ pub(crate) enum Checks {
 pub(crate) struct Restrictions {
     checks: Checks,
     suspended: Arc<BTreeSet<Digest>>,
+    /// See [`TokenChange::RevokeCertificates`].
+    certificates: Arc<BTreeSet<Digest>>,
 }
 
 impl Restrictions {
     pub(super) fn is_empty(&self) -> bool {
-        self.checks == Checks::None && self.suspended.is_empty()
+        self.checks == Checks::None && self.suspended.is_empty() && self.certificates.is_empty()
     }
 }
 
@@ -99,6 +104,8 @@ pub(crate) enum TokenChange {
     Suspend,
     /// Ends the suspension of one token.
     Resume(Digest),
+    /// Remembers revoked certificates for good, up to [`CERTIFICATES_MAX`].
+    RevokeCertificates(Vec<Digest>),
 }
 
 impl TokenChange {
@@ -114,7 +121,9 @@ impl TokenChange {
                 lifetime_micros: _,
             }
             | Self::Revoke(_) => 5,
-            Self::Enforce(_) | Self::Suspend | Self::Resume(_) => Version::FORMAT_SECURED,
+            Self::Enforce(_) | Self::Suspend | Self::Resume(_) | Self::RevokeCertificates(_) => {
+                Version::FORMAT_SECURED
+            }
         }
     }
 }
@@ -150,6 +159,10 @@ impl Tokens {
 
     pub(crate) const fn checks(&self) -> Checks {
         self.restrictions.checks
+    }
+
+    pub(crate) const fn revoked_certificates(&self) -> &Arc<BTreeSet<Digest>> {
+        &self.restrictions.certificates
     }
 
     pub(crate) fn get(&self, digest: &Digest) -> Option<Token> {
@@ -194,7 +207,11 @@ impl Tokens {
             }
             TokenChange::Enforce(checks) => self.restrictions.checks = self.checks().max(checks),
             TokenChange::Suspend => {
-                self.restrictions.suspended = Arc::new(self.unrevoked().collect())
+                self.restrictions.suspended = Arc::new(self.unrevoked().collect());
+            }
+            TokenChange::RevokeCertificates(digests) => {
+                let all = Arc::make_mut(&mut self.restrictions.certificates);
+                all.extend(digests.into_iter().take(CERTIFICATES_MAX.saturating_sub(all.len())));
             }
             TokenChange::Resume(digest) => {
                 Arc::make_mut(&mut self.restrictions.suspended).remove(&digest);

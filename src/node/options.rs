@@ -37,6 +37,7 @@ const UPGRADE_AFTER: Duration = Duration::from_mins(10);
 /// ```
 #[derive(Clone, Debug)]
 #[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option of its own")]
 pub struct NodeOptions {
     /// The id of the node, 1 or more, unique in the cluster.
     pub id: NodeId,

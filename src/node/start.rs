@@ -67,6 +67,7 @@ impl<E: Env> Setup<E> {
             self.claim(&mut store, identity).await?;
         }
         let member = self.build(store, identity, service).await?;
+        member.exchange_revocations();
         Ok((member, listener))
     }
 
@@ -77,7 +78,7 @@ impl<E: Env> Setup<E> {
         if let Some(Identity { cluster, .. }) = store.identity() {
             let dir = self.absolute_data();
             return Err(RunError::Options(format!(
-                "{} already belongs to cluster {cluster}",
+                "{} already belongs to cluster {cluster}, and needs no `init`; start the node",
                 dir.display()
             )));
         }

@@ -2,10 +2,12 @@
 
 #![allow(clippy::unused_async, clippy::needless_pass_by_value, reason = "as in `tls`")]
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 
+use super::revocations::CertificateId;
 use super::rewound::Rewound;
 use super::{Certificate, JavaRules, Scrutiny, TlsMode, Untrusted};
 
@@ -80,6 +82,17 @@ impl Tls {
     }
 
     pub(super) fn problems(&self) -> Vec<String> {
+        match self.0 {}
+    }
+
+    pub(super) fn authorities(&self) -> Vec<String> {
+        match self.0 {}
+    }
+
+    pub(super) fn exchange_revocations(
+        &self,
+        _: &Arc<BTreeSet<CertificateId>>,
+    ) -> Vec<CertificateId> {
         match self.0 {}
     }
 

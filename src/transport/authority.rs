@@ -199,7 +199,10 @@ impl Authority {
         now: Duration,
     ) -> Result<String, AuthorityError> {
         if let Some(other) = certificates.iter().find(|it| it.issuer != self.certificate.subject) {
-            return Err(AuthorityError(format!("{:?} has another issuer", other.subject)));
+            return Err(AuthorityError(format!(
+                "{:?} has another issuer, {:?}. If a key's replacement is under way, its last step ends that certificate",
+                other.subject, other.issuer
+            )));
         }
         let mut serials: Vec<_> = certificates.iter().map(|it| it.serial.clone()).collect();
         let mut others = String::new();

@@ -59,8 +59,15 @@ impl ClusterKey {
 
     /// The key in the text of its file.
     pub fn parse(text: &str) -> Result<Self, AuthorityError> {
-        let all: Vec<CertificateDer<'_>> = objects(text).map_err(refusal)?;
-        let keys: Vec<PrivatePkcs8KeyDer<'_>> = objects(text).map_err(refusal)?;
+        let other = |lack| {
+            refusal(format!(
+                "this is not the key of a cluster: the file has {lack}; copy the whole file that the \
+                 first node or `{PROGRAM} key create` has written"
+            ))
+        };
+        let damaged = |_| other("a damaged or incomplete part");
+        let all: Vec<CertificateDer<'_>> = objects(text).map_err(damaged)?;
+        let keys: Vec<PrivatePkcs8KeyDer<'_>> = objects(text).map_err(damaged)?;
         let first = Certificate::all_in(text).ok().and_then(|all| all.into_iter().next());
         let lack = match first {
             None => "no certificate",
@@ -77,10 +84,7 @@ impl ClusterKey {
                 });
             }
         };
-        Err(refusal(format!(
-            "this is not the key of a cluster: the file has {lack}; copy the whole file that the \
-             first node or `{PROGRAM} key create` has written"
-        )))
+        Err(other(lack))
     }
 
     /// The text of its file.
@@ -148,7 +152,7 @@ fn current(holder: &Holder, key: &str) -> Result<(String, Secret), AuthorityErro
     seed.iter_mut().zip(now.as_nanos().to_le_bytes()).for_each(|(byte, time)| *byte ^= time);
     // It begins with the key, so that a holder whose clock is ahead is not locked out.
     let start = signer.certificate().not_before.min(now);
-    let validity = Validity::new(start, (now - start).saturating_add(subject.lifetime));
+    let validity = Validity::new(start, now.saturating_sub(start).saturating_add(subject.lifetime));
     let hosts = Vec::from_iter(subject.hosts.clone());
     let identity =
         signer.issue(&subject.name, &subject.unit, &hosts, validity, signer.matching_key(seed))?;
@@ -226,7 +230,7 @@ mod tests {
     use super::*;
 
     fn key(number: u32) -> ClusterKey {
-        ClusterKey::create(number, Duration::from_secs(1_800_000_000), Key::Random).unwrap()
+        ClusterKey::create(number, Duration::from_hours(500_000), Key::Random).unwrap()
     }
 
     /// The signer's name, and the number of trusted authorities, after a trip through the file.

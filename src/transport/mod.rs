@@ -15,6 +15,7 @@
 //! Certificates are checked again after a reload, and when one of them or an authority ends. So a
 //! revocation or an expiry also ends the rights of open connections. TLS sessions are never resumed.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +29,7 @@ pub mod authority;
 mod certificate;
 #[cfg(feature = "authority")]
 pub(crate) mod cluster_key;
+mod revocations;
 mod rewound;
 #[cfg(feature = "tls")]
 mod tls;
@@ -38,6 +40,7 @@ use self::absent as tls;
 pub(crate) use self::certificate::Untrusted;
 pub use self::certificate::{Certificate, NODE_UNIT};
 pub(crate) use self::internal::*;
+use self::revocations::CertificateId;
 use self::rewound::Rewound;
 #[cfg(feature = "tls")]
 pub use self::tls::Pem;
@@ -159,6 +162,20 @@ impl Transport {
     /// Whether the certificates come from a cluster's key.
     pub(crate) fn has_key(&self) -> bool {
         self.0.as_ref().is_some_and(|tls| tls.options().has_key())
+    }
+
+    /// The names of the authorities in the cluster's key. That of the signing one comes first.
+    pub(crate) fn key_authorities(&self) -> Vec<String> {
+        self.0.as_ref().filter(|_| self.has_key()).map(|tls| tls.authorities()).unwrap_or_default()
+    }
+
+    /// Also refuses the certificates `known`. Returns the others that the list beside the cluster's key
+    /// revokes. Another authority may take a revocation back, so its lists are left out.
+    pub(crate) fn exchange_revocations(
+        &self,
+        known: &Arc<BTreeSet<CertificateId>>,
+    ) -> Vec<CertificateId> {
+        self.0.as_ref().map(|tls| tls.exchange_revocations(known)).unwrap_or_default()
     }
 
     /// The certificates and authorities that expire soon.

@@ -40,8 +40,8 @@ class KeyedCase(ManualCase):
         self.must(write, *preparation, f"mkdir {machine}", f"mv server.properties {machine}", f"cd {machine}", store)
         return Process(self, f"broker-{number}", self.shell(f"cd {machine}", f"exec {start}")).start()
 
-    def wait_for(self, broker, starts=1):
-        until("the broker starts", lambda: broker.output().count("Kafka Server started") >= starts or not broker.runs())
+    def wait_for(self, broker):
+        until("the broker starts", lambda: "Kafka Server started" in broker.output() or not broker.runs())
         self.assertTrue(broker.runs(), broker.output()[-3000:])
 
     def client(self, name, broker=1):
@@ -82,7 +82,7 @@ class Manual(KeyedCase):
         [renew] = self.block("renewal", "operations/secure")
         self.must(renew.replace(">> ", "--days 5 >> machine-1/"))
         for broker in (first, second):
-            self.wait_for(broker.start(), starts=2)
+            self.wait_for(broker.start())
         self.wait_in_sync("kept")
         self.assertIn("kept:0:10", self.must(f"kafka-get-offsets.sh {self.client('admin')} --topic kept"))
         self.assertIn("the certificate of broker 1 expires", self.attempt("yakt health")[1])

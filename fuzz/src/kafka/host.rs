@@ -10,7 +10,7 @@ use yakt::access::Secret;
 use yakt::env::rt;
 use yakt::internal::kafka::protocol::batch::Batch;
 use yakt::internal::kafka::protocol::{Request, decode_response};
-use yakt::internal::kafka::{self, Authorizer, KafkaOptions};
+use yakt::internal::kafka::{self, KafkaOptions};
 use yakt::internal::kraft::Node;
 use yakt::internal::raft::config::RaftOptions;
 use yakt::metadata::Uuid;
@@ -43,10 +43,9 @@ pub(super) struct Host {
 }
 
 fn listener_options() -> KafkaOptions {
-    let (mut options, mut authorizer) =
-        (KafkaOptions::new("127.0.0.1:5012"), Authorizer::default());
-    authorizer.super_users.insert("User:ANONYMOUS".to_owned());
-    options.authorizer = Some(authorizer);
+    let mut options = KafkaOptions::new("127.0.0.1:5012");
+    options.authorizes = Some(true);
+    options.authorizer.super_users.insert("User:ANONYMOUS".to_owned());
     options.token_secret = Some(Secret::new("the key of the tokens".to_owned()));
     options.cluster_id = CLUSTER_ID.parse().ok();
     options.session_timeout = SESSION_MILLIS.try_into().expect("a legal timeout");

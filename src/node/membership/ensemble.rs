@@ -64,7 +64,7 @@ impl<E: Env> Setup<E> {
     async fn identify(&self) -> Result<Option<Uuid>, RunError> {
         let (mut answers, own) = (Answers::<E>::new(), self.waiting());
         loop {
-            let mut waiting = Vec::new();
+            let (mut waiting, mut is_distrusted) = (Vec::new(), false);
             for addr in &self.options.ensemble {
                 if *addr == self.options.raft_addr {
                     waiting.push(Some(own));
@@ -76,7 +76,10 @@ impl<E: Env> Setup<E> {
                         return Err(RunError::Refused(reason));
                     }
                     Ok(other) => describe(other),
-                    Err(error) => error.to_string(),
+                    Err(error) => {
+                        is_distrusted |= error.to_string().starts_with("the certificate");
+                        error.to_string()
+                    }
                 };
                 waiting.push(Waiting::parse(&answer));
                 answers.note(addr, answer);
@@ -85,10 +88,12 @@ impl<E: Env> Setup<E> {
                 tracing::info!("every node of the ensemble is new; this one creates the cluster");
                 return Ok(None);
             }
-            answers.write(
+            answers.write(if is_distrusted {
+                "waiting for a cluster to join, but TLS fails; check this node's key or certificates"
+            } else {
                 "waiting for a cluster to join; if there is none yet, start one node without -e, \
-                 or start all nodes with the same -e that lists them all",
-            );
+                 or start all nodes with the same -e that lists them all"
+            });
             rt::sleep::<E>(JOIN_PAUSE).await;
         }
     }

@@ -3,6 +3,7 @@
 //! - A node with an open port beyond loopback does not start. Nor does one whose directory was secured.
 //! - A cluster that is founded with TLS enforces [`Checks`] from its first moment. Any other cluster
 //!   keeps the rights that it gave, until an operator enforces them.
+//! - The cluster remembers every revocation that one node has read beside the key.
 //! - The tokens of restored data do not work until an operator resumes them.
 //!
 //! A founder and a restored node first have these facts only in their directories. They put them
@@ -15,7 +16,7 @@
 
 #![cfg_attr(not(feature = "kafka"), allow(dead_code, reason = "the listeners use the rest"))]
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
@@ -26,7 +27,7 @@ use super::timing::REQUEST_DEADLINE;
 use super::tokens::TokenError;
 use super::{Consistency, Node, ProposeError};
 use crate::env::{Env, rt};
-use crate::machine::tokens::{Checks, TokenChange};
+use crate::machine::tokens::{CERTIFICATES_MAX, Checks, TokenChange};
 use crate::machine::{Machine, Version};
 use crate::program_name::PROGRAM;
 use crate::raft::storage::{OpenError, SafeguardStore, Safeguards, Store};
@@ -40,6 +41,9 @@ pub(crate) use self::posture::{KafkaPort, Posture};
 use self::rehearsal::Rehearsal;
 #[cfg(feature = "http")]
 pub(crate) use self::rehearsal::UncheckedCaller;
+
+/// Largest number of revoked certificates in one command.
+const REVOCATIONS_PER_COMMAND: usize = 1_000;
 
 /// The security of one node.
 pub(crate) struct Protection {
@@ -137,17 +141,18 @@ fn refusal(opening: &Opening, posture: &Posture) -> RunError {
                 ports.join(" or ")
             )
         }
-        Opening::Directory(lack) => format!("its data was secured, but this start lacks {lack}"),
+        Opening::Directory(lack) => format!("its data was secured, but this start has no {lack}"),
     };
-    let remedy = if posture.raft_tls.is_none() {
-        format!(
-            "give it the cluster's key with --cluster-key FILE. If the cluster has none yet, `{PROGRAM} \
-             key create FILE` makes one; a running cluster needs the steps of \"Secure a running \
-             cluster\" in docs/operations/secure.md"
-        )
-    } else {
-        "give it the cluster's key with --cluster-key FILE, or --auth, in the mode require"
-            .to_owned()
+    let key = "give it the cluster's key with --cluster-key FILE, or in YAKT_NODE_CLUSTER_KEY";
+    let remedy = match opening {
+        Opening::Directory(_) => format!("{key}. Leave --tls-mode and --auth=false out"),
+        Opening::Ports(_) if posture.raft_tls.is_some() => {
+            format!("{key}, or give --auth. Leave --tls-mode and --auth=false out")
+        }
+        Opening::Ports(_) => format!(
+            "{key}. If the cluster has none yet, `{PROGRAM} key create FILE` makes one; a running \
+             cluster needs the steps of \"Secure a running cluster\" in docs/operations/secure.md"
+        ),
     };
     RunError::Insecure(format!(
         "{cause}.\n- To secure the node, {remedy}.\n- To run it open, give --insecure, or set \
@@ -201,9 +206,25 @@ impl<E: Env> Member<E> {
         !self.has_own_safeguards() || Box::pin(self.replicate_safeguards(deadline)).await.is_ok()
     }
 
+    /// Refuses the certificates that the state has as revoked. Returns those that it lacks.
+    pub(super) fn exchange_revocations(&self) -> Vec<[u8; 32]> {
+        let known = Arc::clone(self.images.borrow().state().tokens().revoked_certificates());
+        let mut new = self.setup.transport.exchange_revocations(&known);
+        new.truncate(REVOCATIONS_PER_COMMAND.min(CERTIFICATES_MAX.saturating_sub(known.len())));
+        new
+    }
+
     /// Brings the log and the directory in line. A node whose new options keep it from serving
     /// remembers nothing, so that its operator can take them back.
     pub(super) async fn keep_safeguards(&self) -> Result<(), OpenError> {
+        let revoked = self.exchange_revocations();
+        if !revoked.is_empty() && self.is_ready() {
+            let deadline = rt::now::<E>() + self.stretch(REQUEST_DEADLINE);
+            let change = TokenChange::RevokeCertificates(revoked);
+            if let Err(error) = self.change_tokens(&change, deadline).await {
+                tracing::debug!(%error, "the next round shares the revocations");
+            }
+        }
         if self.is_ready() && self.has_replicated_safeguards().await {
             self.setup.protection.remember(&self.setup.env, self.checks()).await?;
         }
@@ -280,12 +301,16 @@ impl<E: Env, M: Machine> Node<E, M> {
                 .filter(|it| !it.admits_strangers && !posture.authorizes())
                 .map(|_| "every Kafka client that signs in may do everything"),
         ];
-        let unchecked = Vec::from_iter(unchecked.into_iter().flatten()).join(", and ");
+        let unchecked = unchecked.into_iter().flatten().collect::<Vec<_>>().join(", and ");
         if posture.raft_tls.is_some()
             && !unchecked.is_empty()
             && self.member().is_some_and(Member::knows_checks)
         {
             all.push(format!("{unchecked}; see `{PROGRAM} enforce --dry-run`"));
+        }
+        if posture.is_needlessly_insecure() {
+            let text = "it is secured, but a start without its key would open it; remove --insecure, or YAKT_NODE_INSECURE";
+            all.push(text.to_owned());
         }
         all.extend(self.kafka_transport().get().into_iter().flat_map(Transport::warnings));
         all.extend(self.protection().further_warnings.get().into_iter().flat_map(|it| it()));

@@ -163,16 +163,25 @@ impl Posture {
         self.exposures().into_iter().filter(|port| *port != KAFKA)
     }
 
+    /// Whether it has TLS, and would start without the operator's permission too.
+    pub(super) fn is_needlessly_insecure(&self) -> bool {
+        let strict = Self { is_insecure: false, ..*self };
+        self.is_insecure
+            && self.raft_tls == Some(TlsMode::Require)
+            && self.authenticates()
+            && strict.opening(false).is_none()
+    }
+
     /// Why the node must not start. Its directory `is_new` if it has no data.
     pub(super) fn opening(&self, is_new: bool) -> Option<Opening> {
         if self.is_insecure {
             return None;
         }
         if self.remembered.requires_tls && self.raft_tls != Some(TlsMode::Require) {
-            return Some(Opening::Directory("TLS in the mode require"));
+            return Some(Opening::Directory("TLS, or also accepts plain text"));
         }
         if self.remembered.authenticates && !self.authenticates() {
-            return Some(Opening::Directory("the sign-in of HTTP clients"));
+            return Some(Opening::Directory("sign-in for HTTP clients"));
         }
         // A new shadow has no clients that need a gradual change, and is about to copy secrets.
         let is_guarded = |port: KafkaPort| !port.admits_strangers || port.authorizer == Some(true);
@@ -207,6 +216,7 @@ mod tests {
         }
     }
 
+    #[expect(clippy::unnecessary_wraps, reason = "as `opening` returns it")]
     fn ports(names: &[&'static str]) -> Option<Opening> {
         Some(Opening::Ports(names.to_vec()))
     }

@@ -109,7 +109,10 @@ impl Certificate {
         match error {
             rustls::Error::InvalidCertificate(why) => match why {
                 Why::UnknownIssuer | Why::BadSignature => {
-                    format!("is not signed by a trusted authority; its issuer is {:?}", self.issuer)
+                    format!(
+                        "is not signed by a trusted authority; its issuer is {:?}. One side may have the key or authority of another cluster, or an outdated copy",
+                        self.issuer
+                    )
                 }
                 Why::NotValidForNameContext { expected, .. } if self.hosts.is_empty() => format!(
                     "has no subjectAltName, so it is not valid for {}; its CN does not count",

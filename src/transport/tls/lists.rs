@@ -9,6 +9,7 @@ use x509_cert::der::{AnyRef, Decode, Tag, Tagged};
 use super::describe::{date, distinguished};
 use super::pem::{Crl, crls, objects};
 use crate::transport::Certificate;
+use crate::transport::revocations::{CertificateId, id_of};
 
 /// The remedy for a list that rustls does not read.
 pub(super) const NUMBERED: &str = "a CRL needs version 2, a number and a next update; set \
@@ -50,6 +51,14 @@ impl Lists {
     /// The newest list comes first, because rustls reads only the first one that applies.
     pub(super) fn encoded(&self) -> impl Iterator<Item = CertificateRevocationListDer<'static>> {
         self.0.iter().map(|(_, (der, _))| der.clone())
+    }
+
+    /// Every certificate that a list names.
+    pub(super) fn ids(&self) -> impl Iterator<Item = CertificateId> {
+        self.0.iter().flat_map(|(issuer, (_, list))| {
+            let revoked = list.tbs_cert_list.revoked_certificates.iter().flatten();
+            revoked.map(|it| id_of(issuer, it.serial_number.as_bytes()))
+        })
     }
 
     /// Whether other authorities have a list, but not `authority`.

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use super::revocations::CertificateId;
 use super::rewound::Rewound;
 use super::{Certificate, JavaRules, Scrutiny, TlsMode, Untrusted};
 use crate::env::{Env, Stream, rt};
@@ -135,6 +136,24 @@ impl Tls {
             ("ca", material.trust.authorities.certificates().min_by_key(end)),
         ];
         both.into_iter().filter_map(|(name, it)| Some((name, it?.clone()))).collect()
+    }
+
+    pub(super) fn authorities(&self) -> Vec<String> {
+        let Ok(material) = self.material() else { return Vec::new() };
+        let mut all: Vec<_> =
+            material.trust.authorities.certificates().map(|it| it.subject.clone()).collect();
+        all.sort_by_key(|name| material.chain().first().is_none_or(|own| own.issuer != *name));
+        all
+    }
+
+    pub(super) fn exchange_revocations(
+        &self,
+        known: &Arc<BTreeSet<CertificateId>>,
+    ) -> Vec<CertificateId> {
+        self.options.remembered.replace(known);
+        let material = self.material().ok().filter(|_| self.options.has_key());
+        let listed = material.iter().flat_map(|it| it.trust.lists.ids());
+        listed.filter(|id| !known.contains(id)).collect()
     }
 
     pub(super) fn has_failed_reload(&self) -> bool {

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::files::read_pem;
 use super::holder::{Holder, Subject};
 use crate::access::Secret;
+use crate::transport::revocations::Remembered;
 use crate::transport::{NODE_UNIT, TlsMode};
 
 /// The texts of PEM files.
@@ -64,6 +65,7 @@ pub struct TlsOptions {
     pub(super) source: Arc<dyn Fn(&Holder) -> Texts + Send + Sync>,
     /// The own certificate, if `source` issues it from a cluster's key.
     pub(in crate::transport) subject: Option<Subject>,
+    pub(super) remembered: Remembered,
     /// The mode of the Raft port.
     pub mode: TlsMode,
     /// The mode of the HTTP port, if it differs.
@@ -80,7 +82,8 @@ impl TlsOptions {
     pub(in crate::transport) fn reading(
         source: impl Fn(&Holder) -> Texts + Send + Sync + 'static,
     ) -> Self {
-        Self { source: Arc::new(source), subject: None, mode: TlsMode::Require, http_mode: None }
+        let (source, remembered) = (Arc::new(source), Remembered::default());
+        Self { source, subject: None, remembered, mode: TlsMode::Require, http_mode: None }
     }
 
     pub(in crate::transport) fn required(self) -> Self {
@@ -91,8 +94,9 @@ impl TlsOptions {
         self.subject.is_some()
     }
 
-    /// Makes a cluster's key issue the certificate of the node `name`, for these `hosts`.
+    /// The options of the node `name`. A cluster's key issues its certificate for these `hosts`.
     pub(crate) fn issuing_for(mut self, name: String, hosts: Vec<String>) -> Self {
+        self.remembered = Remembered::default();
         if let Some(subject) = &mut self.subject {
             (subject.name, subject.unit) = (name, NODE_UNIT.to_owned());
             subject.hosts = hosts.into_iter().filter(|it| super::trust::name(it).is_ok()).collect();

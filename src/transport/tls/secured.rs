@@ -12,6 +12,7 @@ use tokio_rustls::TlsStream;
 
 use super::Tls;
 use super::steady::Steady;
+use crate::transport::revocations::{CertificateId, id_of};
 use crate::transport::rewound::{Rewound, write_through};
 use crate::transport::{Certificate, Untrusted};
 
@@ -22,7 +23,7 @@ pub(in crate::transport) struct Presented {
     chain: Vec<CertificateDer<'static>>,
     /// The dialled host, if the other end is a server.
     host: Option<String>,
-    certificate: Result<Certificate, Untrusted>,
+    certificate: Result<(Certificate, CertificateId), Untrusted>,
     /// The result of the last check, and the [round](Tls::round) in which it was made.
     checked: Mutex<(u64, Steady<Result<(), Untrusted>>)>,
 }
@@ -33,7 +34,10 @@ impl Presented {
         chain: &[CertificateDer<'static>],
         host: Option<String>,
     ) -> Option<Arc<Self>> {
-        let certificate = Certificate::of(chain.first()?);
+        let certificate = Certificate::of(chain.first()?).map(|it| {
+            let id = id_of(&it.issuer, &it.serial);
+            (it, id)
+        });
         let (tls, chain, checked) =
             (Arc::clone(tls), chain.to_vec(), Mutex::new((0, Steady::UNKNOWN)));
         Some(Arc::new(Self { tls, chain, host, certificate, checked }))
@@ -55,7 +59,11 @@ impl Presented {
             }
             Err(why) => (now..now, Err(Untrusted(why))),
         })?;
-        self.certificate.as_ref().map_err(Clone::clone)
+        let (certificate, id) = self.certificate.as_ref().map_err(Clone::clone)?;
+        if self.tls.options.remembered.contains(id) {
+            return Err(Untrusted(format!("the certificate {:?} is revoked", certificate.subject)));
+        }
+        Ok(certificate)
     }
 }
 

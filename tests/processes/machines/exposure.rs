@@ -1,7 +1,5 @@
 //! Nodes whose ports are beyond loopback.
 
-#![expect(clippy::unwrap_used, reason = "a helper of tests fails its test")]
-
 use std::fs;
 use std::process::Command;
 

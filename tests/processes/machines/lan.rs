@@ -114,7 +114,7 @@ fn plan(raft: impl Iterator<Item = (Ipv4Addr, u16)>) -> Cluster {
 
 /// The command of node `id`, with all nodes in `-e`. It runs in the folder of the `cluster`.
 pub(super) fn listing_all(cluster: &Cluster, id: u64) -> Command {
-    let all = Vec::from_iter(cluster.nodes().iter().map(|it| format!("{}/{}", it.id, it.raft)));
+    let all: Vec<_> = cluster.nodes().iter().map(|it| format!("{}/{}", it.id, it.raft)).collect();
     let mut command =
         procedure::yakt(cluster, &["node", "-i", &id.to_string(), "-e", &all.join(",")]);
     command.arg("--data").arg(&cluster.node(id).data);

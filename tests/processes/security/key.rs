@@ -7,7 +7,7 @@ use std::process::Command;
 use yakt::transport::TlsOptions;
 
 use super::load::Load;
-use super::{KEY, attempt, exits, file, wait_for_voters, words};
+use super::{KEY, attempt, exits, file, kafka, wait_for_voters, words};
 use crate::cluster::{Cluster, Process, wait_for};
 use crate::procedure::{self, follow_script, script, succeeds};
 use crate::{kafka_client, scratch_dir, yakt};
@@ -90,7 +90,7 @@ fn nodes_renew_their_certificates_and_replace_their_key_under_load() {
             fs::write(file(&cluster, "former.key"), read()).unwrap();
         }
         // The first of these may have begun before the change.
-        let before = Vec::from_iter(cluster.nodes().iter().map(reloads));
+        let before: Vec<_> = cluster.nodes().iter().map(reloads).collect();
         wait_for("all nodes load the key", || {
             cluster
                 .nodes()
@@ -209,4 +209,41 @@ fn a_restore_stays_secured_and_suspends_its_tokens() {
     assert_eq!(["former", "deploy"].map(|it| ask(&cluster, it).is_ok()), [false, true]);
     restore(&mut cluster, &["--keep-tokens"]);
     ask(&cluster, "former").unwrap();
+}
+
+#[test]
+#[ignore = "tier 2"]
+fn the_cluster_remembers_a_revocation_that_one_node_has_read() {
+    let mut cluster = planned(2);
+    script(&cluster, "mkdir two; cp cluster.key two; yakt cert client alice --role read");
+    let start = |cluster: &mut Cluster, id, key: &str| {
+        let kafka = format!("--kafka={}", kafka_client::listener(cluster.node(id)));
+        cluster.run(id, command(cluster, id, &[key, &kafka]));
+    };
+    start(&mut cluster, 1, "--cluster-key=two/cluster.key");
+    start(&mut cluster, 2, KEY[0]);
+    wait_for_health(&cluster, &KEY);
+    wait_for("Kafka mode is on", || attempt(&cluster, "kafka config --client c", &KEY).ok());
+    script(
+        &cluster,
+        "yakt key ca --cluster-key cluster.key > ca.pem; yakt cert client root --role admin",
+    );
+    let as_alice = |cluster: &Cluster| attempt(cluster, "tokens whoami", &["--tls-cert=alice.pem"]);
+    assert!(as_alice(&cluster).is_ok() && kafka::may_read_the_log(&cluster, "root"));
+    let revoke = "yakt kafka config --client bob > bob.properties; yakt cert revoke alice root bob.properties";
+    assert!(script(&cluster, revoke).contains("CN=bob,OU=kafka"));
+    assert!(wait_for("a refusal", || as_alice(&cluster).err()).contains("revoked"));
+    assert!(!kafka::may_read_the_log(&cluster, "root"));
+
+    script(&cluster, "cd two; yakt key prepare");
+    wait_for("a warning", || wait_for_health(&cluster, &KEY).find("the nodes' keys differ"));
+
+    script(&cluster, "yakt backup file");
+    (1..=2).for_each(|id| cluster.kill(id));
+    script(&cluster, "rm -r node-1 crl.pem; yakt restore file --data node-1");
+    cluster.run(1, command(&cluster, 1, &[KEY[0], "--insecure"]));
+    wait_for("a warning", || {
+        attempt(&cluster, "health", &KEY).unwrap_or_else(|it| it).find("remove --insecure")
+    });
+    assert!(as_alice(&cluster).unwrap_err().contains("revoked"));
 }

@@ -24,7 +24,7 @@ impl Load {
     /// It sets a config and reads it back, because a Kafka cluster without brokers takes no topics.
     pub(crate) fn start(cluster: &Cluster, token: Option<&str>, tls: Option<TlsOptions>) -> Self {
         let (stop, written) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
-        let addrs = Vec::from_iter(cluster.nodes().iter().map(|node| node.http.to_string()));
+        let addrs: Vec<_> = cluster.nodes().iter().map(|node| node.http.to_string()).collect();
         let token = token.map(|it| Secret::new(it.to_owned()));
         let (is_over, count) = (Arc::clone(&stop), Arc::clone(&written));
         let write = async move {

@@ -46,8 +46,8 @@ pub(super) struct Caller {
 impl Caller {
     pub(super) const PLAIN: Self = Self { token: None, tls: None, body: Value::Null };
 
-    pub(super) fn with_key(key: ClusterKey) -> Self {
-        Self { tls: Some(tls_of(&key)), ..Self::PLAIN }
+    pub(super) fn with_key(key: &ClusterKey) -> Self {
+        Self { tls: Some(tls_of(key)), ..Self::PLAIN }
     }
 
     pub(super) fn credentials(&self, env: &SimEnv) -> Credentials {

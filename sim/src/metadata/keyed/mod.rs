@@ -6,6 +6,7 @@
 //! - An open cluster keeps its rights when it gets the key. It lists the strangers, and refuses them for
 //!   good once the checks are enforced.
 //! - Nodes renew their certificates, and load a new key, without a restart or an election.
+//! - A revocation that one node has read holds at all nodes, also without its file.
 //! - No start lets strangers in by mistake, or founds a second cluster: see `starts`.
 //! - A restore brings no token back, and works under a new key: see `starts`.
 
@@ -54,6 +55,7 @@ pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
         workload
     };
     outlive_certificates(&run, lifetime).await?;
+    revoke_at_one_node(&mut run, &ring).await?;
     replace_key(&mut run, &ring).await?;
     starts::try_mistakes(&mut run, &ring).await?;
     let backup = starts::back_up(&run, &ring).await?;
@@ -90,7 +92,7 @@ async fn secure(run: &mut Run, ring: &Ring, stranger: &Stranger) -> Result<(), V
     roll(run, stage(TlsMode::Allow)).await?;
     sign_clients_in(run, ring);
     roll(run, stage(TlsMode::Prefer)).await?;
-    let operator = Caller::with_key(ring.newest());
+    let operator = Caller::with_key(&ring.newest());
     for id in 1..=size {
         let read = (Method::GET, "/get_active_brokers");
         Caller::PLAIN.expect(&world, id..=id, read, StatusCode::OK).await?;
@@ -127,6 +129,26 @@ async fn outlive_certificates(run: &Run, lifetime: Duration) -> Result<(), Viola
     Ok(())
 }
 
+/// One node has the list for a while. Then a node restarts.
+async fn revoke_at_one_node(run: &mut Run, ring: &Ring) -> Result<(), Violation> {
+    let (size, world) = (run.cluster.size(), run.cluster.world().clone());
+    let ((tls, list), read) = (ring.revocable_client(), (Method::GET, "/get_active_brokers"));
+    let client = Caller { tls: Some(tls), ..Caller::PLAIN };
+    client.expect(&world, 1..=size, read.clone(), StatusCode::OK).await?;
+    let [informed, restarted] = [(); 2].map(|()| run.rng.random_range(1..=size));
+    ring.set_list(informed, list);
+    rt::sleep::<SimEnv>(2 * RELOAD_TIME).await;
+    ring.set_list(informed, String::new());
+    run.terminate(restarted);
+    run.cluster.start(restarted);
+    run.cluster.settle_under_load(size).await?;
+    rt::sleep::<SimEnv>(RELOAD_TIME).await;
+    for id in 1..=size {
+        client.expect(&world, id..=id, read.clone(), StatusCode::UNAUTHORIZED).await?;
+    }
+    Ok(())
+}
+
 /// Follows "Replace the key". In half of the runs, a node fails in each step.
 async fn replace_key(run: &mut Run, ring: &Ring) -> Result<(), Violation> {
     let (size, world) = (run.cluster.size(), run.cluster.world().clone());
@@ -144,14 +166,16 @@ async fn replace_key(run: &mut Run, ring: &Ring) -> Result<(), Violation> {
         }
         rt::sleep::<SimEnv>(RELOAD_TIME).await;
         world.net().heal();
-        disturbed.into_iter().for_each(|id| run.cluster.start(id));
+        if let Some(id) = disturbed {
+            run.cluster.start(id);
+        }
         run.cluster.settle_under_load(size).await?;
     }
     if is_calm && run.cluster.watch().leaders() != leaders {
         return Err(Violation::liveness("security: a new key caused an election"));
     }
     // It signs with the former authority, and trusts both.
-    let thief = Caller::with_key(trusting);
+    let thief = Caller::with_key(&trusting);
     for id in 1..=size {
         let read = (Method::GET, "/cluster");
         thief.expect(&world, id..=id, read, StatusCode::UNAUTHORIZED).await?;

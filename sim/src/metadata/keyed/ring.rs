@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use yakt::access::Secret;
+use yakt::access::{AccessRole, Secret};
 use yakt::internal::transport::ClusterKey;
 use yakt::node::{NodeId, NodeOptions};
-use yakt::transport::authority::Key;
-use yakt::transport::{Pem, TlsMode, TlsOptions};
+use yakt::transport::authority::{Key, Validity};
+use yakt::transport::{Certificate, Pem, TlsMode, TlsOptions};
 
 use crate::metadata::secured::ADMIN_TOKEN;
 use crate::record::hosts::host;
@@ -32,12 +32,18 @@ pub(super) struct Ring {
 struct Files {
     of_operator: ClusterKey,
     of_nodes: BTreeMap<NodeId, Secret>,
+    /// The revoked certificates beside each node's key.
+    lists: BTreeMap<NodeId, String>,
     flags: BTreeMap<NodeId, Flags>,
 }
 
-fn create(mut seed: [u8; 32], number: u8, now: Duration) -> ClusterKey {
+fn seeded(mut seed: [u8; 32], number: u8) -> Key {
     seed[0] = number;
-    ClusterKey::create(number.into(), now, Key::Seeded(seed)).expect("a key")
+    Key::Seeded(seed)
+}
+
+fn create(seed: [u8; 32], number: u8, now: Duration) -> ClusterKey {
+    ClusterKey::create(number.into(), now, seeded(seed, number)).expect("a key")
 }
 
 /// The certificates of a holder whose `key` does not change.
@@ -50,7 +56,8 @@ impl Ring {
     pub(super) fn new(seed: [u8; 32], created: Duration, size: NodeId, lifetime: Duration) -> Self {
         let of_operator = create(seed, 0, created);
         let of_nodes = (1..=size).map(|id| (id, of_operator.text())).collect();
-        let files = Arc::new(Mutex::new(Files { of_operator, of_nodes, flags: BTreeMap::new() }));
+        let (lists, flags) = Default::default();
+        let files = Arc::new(Mutex::new(Files { of_operator, of_nodes, lists, flags }));
         Self { seed, created, size, lifetime, files }
     }
 
@@ -71,6 +78,21 @@ impl Ring {
         self.files.lock().of_nodes.insert(id, key.text());
     }
 
+    pub(super) fn set_list(&self, id: NodeId, list: String) {
+        self.files.lock().lists.insert(id, list);
+    }
+
+    /// The certificates of a reader, and a list that revokes them.
+    pub(super) fn revocable_client(&self) -> (TlsOptions, String) {
+        let (key, always) = (self.newest(), Validity::new(Duration::ZERO, Duration::MAX));
+        let (signer, unit) = (key.signer().expect("an authority"), AccessRole::Read.unit());
+        let own = signer.issue("reader", &unit, &[], always, seeded(self.seed, u8::MAX));
+        let own = own.expect("a certificate").expose().clone();
+        let revoked = Certificate::all_in(&own).expect("a certificate");
+        let list = signer.revoke("", &revoked, self.created).expect("a list");
+        (TlsOptions::new(move || Ok(Pem::new(key.authorities(), own.clone()))), list)
+    }
+
     /// Sets the flags for the next start of node `id`.
     pub(super) fn set_flags(&self, id: NodeId, flags: Flags) {
         self.files.lock().flags.insert(id, flags);
@@ -83,7 +105,10 @@ impl Ring {
             options.insecure = true;
             return;
         };
-        let source = move || (files.lock().of_nodes[&id].clone(), String::new());
+        let source = move || {
+            let files = files.lock();
+            (files.of_nodes[&id].clone(), files.lists.get(&id).cloned().unwrap_or_default())
+        };
         let mut tls = TlsOptions::from_key_texts(source).with_certificate_lifetime(self.lifetime);
         (tls.mode, tls.http_mode) = (raft, Some(http));
         options.tls = Some(tls);

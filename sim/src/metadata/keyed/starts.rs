@@ -81,7 +81,7 @@ pub(super) async fn try_mistakes(run: &mut Run, ring: &Ring) -> Result<(), Viola
 /// Creates two tokens, and downloads a backup.
 pub(super) async fn back_up(run: &Run, ring: &Ring) -> Result<Saved, Violation> {
     let (world, nodes) = (run.cluster.world(), 1..=run.cluster.size());
-    let (operator, mut secrets) = (Caller::with_key(ring.newest()), Vec::new());
+    let (operator, mut secrets) = (Caller::with_key(&ring.newest()), Vec::new());
     for name in ["a", "b"] {
         let asking = Caller { body: json!({ "name": name, "role": "write" }), ..operator.clone() };
         let create = (Method::POST, "/cluster/tokens");
@@ -116,7 +116,7 @@ pub(super) async fn restore(run: &Run, ring: &Ring, saved: Saved) -> Result<(), 
     options.tls = Some(tls_of(&key));
     let tls = Some(TlsOptions::new(move || Ok(Pem::new(authorities.clone(), ""))));
     let owner = |token| Caller { token: Some(token), tls: tls.clone(), body: Value::Null };
-    let owners = Vec::from_iter(secrets.into_iter().map(owner));
+    let owners: Vec<_> = secrets.into_iter().map(owner).collect();
     let read = (Method::GET, "/get_active_brokers?consistency=stale");
     let (ended, refused) = futures_util::future::join(
         start(run, &world, options),
@@ -128,7 +128,7 @@ pub(super) async fn restore(run: &Run, ring: &Ring, saved: Saved) -> Result<(), 
     }
     refused?;
 
-    let (operator, mut ids) = (Caller::with_key(key), Vec::new());
+    let (operator, mut ids) = (Caller::with_key(&key), Vec::new());
     for resume in ["/cluster/tokens/a/resume", "/cluster/tokens/b/resume"] {
         operator.expect(&world, 1..=1, (Method::POST, resume), StatusCode::OK).await?;
     }

@@ -104,7 +104,7 @@ fn of_broker(status: &KafkaStatus, args: &Args, has_tls: bool) -> Result<String,
         args.host.is_empty().then_some("`listeners`"),
         args.log_dirs.is_none().then_some("`log.dirs`"),
     ];
-    let step = match Vec::from_iter(lacking.into_iter().flatten()).join(" and ") {
+    let step = match lacking.into_iter().flatten().collect::<Vec<_>>().join(" and ") {
         lacking if lacking.is_empty() => "format".to_owned(),
         lacking => format!("add {lacking}. Then format"),
     };

@@ -28,7 +28,12 @@ const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formats");
 fn unreleased() -> (Vec<Command>, Vec<TokenChange>) {
     (
         vec![],
-        vec![TokenChange::Enforce(Checks::All), TokenChange::Suspend, TokenChange::Resume([0; 32])],
+        vec![
+            TokenChange::Enforce(Checks::All),
+            TokenChange::Suspend,
+            TokenChange::RevokeCertificates(vec![]),
+            TokenChange::Resume([0; 32]),
+        ],
     )
 }
 
