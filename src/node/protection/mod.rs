@@ -180,7 +180,7 @@ impl<E: Env> Member<E> {
             return Ok(());
         }
         let protection = &self.setup.protection;
-        let _one_at_a_time = protection.stored.lock().await;
+        let mut stored = protection.stored.lock().await;
         let (own, format) = (protection.safeguards(), self.current_version(deadline).await?.format);
         let (tokens, is_stored) =
             (self.image().state().tokens().clone(), format >= Version::FORMAT_SECURED);
@@ -196,6 +196,15 @@ impl<E: Env> Member<E> {
         }
         let changing = changes.iter().map(|change| self.change_tokens(change, deadline));
         futures_util::future::try_join_all(changing).await?;
+        // Otherwise a restart would suspend the tokens that an operator has resumed meanwhile.
+        if let Some((saved, saver)) = stored.as_mut().filter(|_| own.suspends_tokens) {
+            let done = Safeguards { suspends_tokens: false, ..*saved };
+            saver.save(&self.setup.env, done).await.map_err(|error| {
+                tracing::error!(%error, "cannot note in the directory that its tokens are suspended");
+                ProposeError::NoLeader
+            })?;
+            *saved = done;
+        }
         protection.describe(|posture| posture.remembered.suspends_tokens = false);
         Ok(())
     }
@@ -255,7 +264,7 @@ impl<E: Env, M: Machine> Node<E, M> {
             SignIn::Required
         } else if !own.leaves_sign_in_to_cluster() {
             SignIn::Off
-        } else if !self.member().is_some_and(Member::knows_checks) {
+        } else if own.is_wary() && !self.member().is_some_and(Member::knows_checks) {
             SignIn::Undecided
         } else if self.posture().authenticates() {
             SignIn::Required

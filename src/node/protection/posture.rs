@@ -70,6 +70,12 @@ impl Posture {
         self.auth.is_none() && self.http_tls.is_some()
     }
 
+    /// Whether the node refuses strangers while it does not know the checks. With an open Raft port,
+    /// that would keep nobody out.
+    pub(super) fn is_wary(&self) -> bool {
+        self.raft_tls == Some(TlsMode::Require) && !self.is_insecure
+    }
+
     /// Whether HTTP clients must sign in.
     pub(crate) fn authenticates(&self) -> bool {
         let is_implied = (self.has_key && self.http_tls == Some(TlsMode::Require))

@@ -119,7 +119,7 @@ pub(super) async fn restore(run: &Run, ring: &Ring, saved: Saved) -> Result<(), 
     let owners: Vec<_> = secrets.into_iter().map(owner).collect();
     let read = (Method::GET, "/get_active_brokers?consistency=stale");
     let (ended, refused) = futures_util::future::join(
-        start(run, &world, options),
+        start(run, &world, options.clone()),
         owners[0].expect(&world, 1..=1, read, StatusCode::UNAUTHORIZED),
     )
     .await;
@@ -132,6 +132,8 @@ pub(super) async fn restore(run: &Run, ring: &Ring, saved: Saved) -> Result<(), 
     for resume in ["/cluster/tokens/a/resume", "/cluster/tokens/b/resume"] {
         operator.expect(&world, 1..=1, (Method::POST, resume), StatusCode::OK).await?;
     }
+    world.kill(&host(1));
+    start(run, &world, options).await;
     let broker = json!({ "brokerId": 7_777, "brokerHost": "h", "brokerPort": 1 });
     let register = (Method::POST, "/register_broker");
     Caller { body: broker, ..operator }

@@ -146,8 +146,17 @@ pub(super) fn recovering_in(records: &[Value], model: &Model) -> BTreeSet<String
 pub(super) fn check_entry(last: &Logged, earlier: &[Logged]) -> Checked {
     if let Some(before) = earlier.last().map(|it| it.version).filter(|it| *it != last.version) {
         let entry = last.entry.as_ref().map(|it| json!([it.action, it.changes]));
-        let [before, after] = [before, last.version].map(|it| it.to_string());
-        let expected = json!(["upgrade", [{"field": "machine", "before": before, "after": after}]]);
+        let after = last.version;
+        let fields = [
+            ("format", before.format.into(), after.format.into()),
+            ("machine", before.machine, after.machine),
+        ];
+        let changes = fields.into_iter().filter(|(_, old, new)| old != new).map(|(field, old, new)| {
+            json!({"field": field, "before": old.to_string(), "after": new.to_string()})
+        });
+        // The history has activations from version 5 on.
+        let expected =
+            json!((after.machine >= 5).then(|| ("upgrade", changes.collect::<Vec<_>>())));
         return same("the upgrade in the history", &json!(entry), &expected);
     }
     let Some(action) = action_of(&last.command.content) else { return Ok(()) };

@@ -26,7 +26,7 @@ use yakt::internal::kafka::inspect::{self, Proposed};
 use yakt::internal::kafka::protocol::records::LogRecord;
 use yakt::internal::metadata::{Audience, Batch, Change, Phase, SnapshotKind, State};
 use yakt::internal::raft::{LogEntry, Payload, Reply};
-use yakt::machine::Outcome;
+use yakt::machine::{Outcome, Version};
 use yakt::metadata::{HistoryEntry, RecordOffset};
 
 pub(super) use self::beliefs::Belief;
@@ -90,7 +90,7 @@ pub(super) struct Logged {
     /// The virtual time at which the first node applied it.
     nanos: u64,
     pub(super) term: u64,
-    version: u32,
+    version: Version,
     stamp: u64,
     pub(super) command: Command,
     pub(super) placed: Placed,
@@ -112,7 +112,7 @@ pub(super) struct Logged {
 
 impl Logged {
     fn repeat(&self, model: &mut Model) {
-        model.version = self.version;
+        model.version = self.version.machine;
         drop(match &self.inheritance {
             Some(it) => model.inherit(&self.command, it),
             None => model.apply(&self.command, &self.placed),
@@ -186,7 +186,7 @@ impl Oracle {
 
     /// Applies `command` to the model. `state` is the nodes' state after it.
     fn note(&mut self, nanos: u64, term: u64, command: Command, output: &Answer, state: &Metadata) {
-        let (version, index) = (state.active_version().machine, self.index.unwrap_or_default());
+        let (version, index) = (state.active_version(), self.index.unwrap_or_default());
         let placed = placed(&command, state);
         if self.log.last().is_some_and(|last| last.version != version) {
             probes::reach_event(match inspect::phase(state) {
@@ -197,7 +197,7 @@ impl Oracle {
                 _ => "a version is activated during a switch",
             });
         }
-        self.model.version = version;
+        self.model.version = version.machine;
         let inheritance = self.inheritance(&command, output, state);
         let answer = match &inheritance {
             Some(it) => self.model.inherit(&command, it),
