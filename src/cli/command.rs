@@ -8,8 +8,8 @@ use clap::{ArgMatches, FromArgMatches, Subcommand};
 use tokio::runtime::Builder;
 
 use super::{
-    Failure, cert, common, config, enforce, exit, founding, health, key, members, memory, node,
-    owner, print, recovery, status, tokens, up,
+    Failure, cert, common, config, enforce, exit, health, key, members, memory, node, owner, print,
+    recovery, status, tokens, up,
 };
 use crate::config::{Layers, Setting};
 use crate::env::{note_place, panics_are_caught};
@@ -133,7 +133,7 @@ impl Parsed {
             Command::Up(args) => up::run(args, &own.node_flags).await,
             Command::Health(args) => health::run::<S>(args).await,
             Command::Status(args) => status::run(args).await,
-            Command::Init(args) => founding::init::<S>(args).await,
+            Command::Init(args) => node::init::<S>(args).await,
             Command::Key(command) => key::run(&command),
             Command::Enforce(args) => enforce::run(args).await,
             Command::Cert(args) => cert::run(args),

@@ -8,10 +8,10 @@ use super::{Failure, print, table};
 use crate::http::CheckStatus;
 use crate::node::MemberStatus;
 
-/// Make HTTP clients sign in, and enforce Kafka's ACLs, on all nodes and without a restart.
+/// Check the credentials and rights of all callers, on all nodes and without a restart.
 ///
-/// A cluster that was founded without TLS, by an earlier release or from Kafka keeps the rights that it
-/// gave. The command first lists the callers that the checks would have refused since each node
+/// A cluster that was founded without TLS, by an earlier release or from other data keeps the rights
+/// that it gave. The command first lists the callers that the checks would have refused since each node
 /// started. If there are any, it asks before it goes on. The step cannot be undone.
 #[derive(clap::Args)]
 pub(crate) struct Args {

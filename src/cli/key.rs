@@ -89,18 +89,16 @@ pub(super) fn run(command: &Command) -> Result<(), Failure> {
         Command::Prepare(_) => (
             read(file)?.prepare(random()?),
             format!(
-                "Give all brokers and clients the new authorities. Then run `{PROGRAM} key switch`."
+                "Give all its other users the new authorities. Then run `{PROGRAM} key switch`."
             ),
         ),
         Command::Switch(_) => (
             read(file)?.switch(),
-            format!(
-                "Give all brokers and clients new certificates. Then run `{PROGRAM} key finish`."
-            ),
+            format!("Give all its other users new certificates. Then run `{PROGRAM} key finish`."),
         ),
         Command::Finish(_) => (
             read(file)?.finish(),
-            "Brokers and clients trust the old key until you give them the authorities again."
+            "Its other users trust the old key until you give them the authorities again."
                 .to_owned(),
         ),
     };

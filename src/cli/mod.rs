@@ -32,7 +32,6 @@ mod config;
 mod enforce;
 mod exit;
 mod files;
-mod founding;
 mod handler;
 mod health;
 mod help;

@@ -80,7 +80,7 @@ class Manual(KeyedCase):
             until("the broker is fenced", lambda n=number: self.status(n) == "FENCED")
         (self.folder / f"machine-1/kafka-data/kept-0/{0:020}.log").write_bytes(b"")
         [renew] = self.block("renewal", "operations/secure")
-        self.must(renew.replace(">> ", "--days 5 >> machine-1/"))
+        self.must("faketime -f -20h " + renew.replace(">> ", "--days 1 >> machine-1/"))
         for broker in (first, second):
             self.wait_for(broker.start())
         self.wait_in_sync("kept")

@@ -26,7 +26,8 @@ const DOCUMENTS: [(&str, &str); 9] = [
 const ADDITION: &str = "self.0 += number;";
 
 /// Pieces of `examples/ledger`, each with a variant that the variable `BUG` turns on.
-const LEDGER_BUGS: [(&str, &str, &str); 7] = [
+const LEDGER_BUGS: [(&str, &str, &str); 8] = [
+    ("trusting", "return None", "return self.apply(now, command)"),
     (
         "lost",
         "self.outbox.push(now, payment);",

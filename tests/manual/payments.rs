@@ -306,7 +306,8 @@ fn a_writer_finishes_no_effect_and_sees_neither_events_nor_the_error_of_the_hand
     let mut bank = Bank::plan(1, |_| false);
     std::fs::write(bank.cluster.directory.path().join("token"), ADMIN).unwrap();
     bank.cluster.flags = &["--auth", "--admin-token-file", "token"];
-    bank.run(1, "");
+    // Like a service without callers, it applies every command of a client.
+    bank.run(1, "trusting");
     bank.cluster.wait_until_ready(1);
     let text = bank.expect("tokens create eve --role write --token-file token", true, "yakt_");
     let eve = text.split_whitespace().find(|word| word.starts_with("yakt_")).unwrap();

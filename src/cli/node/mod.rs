@@ -7,12 +7,16 @@ use uuid::Uuid;
 
 use super::exit::{Reported, exit_code};
 use super::signals::{asked_to_stop, end_of_stdin};
-use super::{Failure, Service, founding, owner};
+use super::{Failure, Service, owner};
 use crate::config::{ConfigError, LogFormat, NodeFlags, Setting};
 use crate::env::{Env, TokioEnv};
 use crate::node::{Node, NodeOptions, REQUEST_DEADLINE, RunError};
 use crate::program_name::PROGRAM;
 use crate::transport::Transport;
+
+mod founding;
+
+pub(super) use self::founding::init;
 
 /// The beginning of the names of a node's environment variables.
 pub(super) const VARIABLES: &str = "YAKT_NODE_";

@@ -3,8 +3,8 @@
 //! A member that has lost its disk looks like a first node. If it makes a new key, it does no harm:
 //! the clients of its former cluster do not trust it.
 
-use super::node::{Args, Extension, Settings};
-use super::{Failure, key, owner, print};
+use super::{Args, Extension, Settings};
+use crate::cli::{Failure, key, owner, print};
 use crate::config::KEY_FILE;
 use crate::env::{Env, Listener, TokioEnv};
 use crate::node::{Node, NodeOptions, RunError};
@@ -51,7 +51,7 @@ pub(super) async fn with_new_key<S: Extension>(options: NodeOptions) -> Result<(
 }
 
 /// `yakt init`.
-pub(super) async fn init<S: Extension>(args: Args<S::NodeFlags>) -> Result<(), Failure> {
+pub(in crate::cli) async fn init<S: Extension>(args: Args<S::NodeFlags>) -> Result<(), Failure> {
     let settings = Settings::<S>::of(&args)?;
     let (id, data) = (settings.options.id, std::path::absolute(&settings.options.data)?);
     let key = if makes_key(&settings).await? {
