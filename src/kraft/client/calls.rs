@@ -112,12 +112,12 @@ changes! {
         => ProducerIdBlockRecord;
 }
 
-/// Deletions and heartbeats.
 /// The text for the topic `name` where a node also takes a UUID.
 pub(super) fn by_name(name: &TopicName) -> String {
     if Uuid::try_parse(name.as_str()).is_ok() { format!("name:{name}") } else { name.to_string() }
 }
 
+/// Deletions and heartbeats.
 impl<E: Env> Client<E> {
     /// Unregisters a broker permanently.
     ///

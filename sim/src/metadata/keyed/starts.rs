@@ -120,13 +120,15 @@ pub(super) async fn restore(run: &Run, ring: &Ring, saved: Saved) -> Result<(), 
     let read = (Method::GET, "/get_active_brokers?consistency=stale");
     let (ended, refused) = futures_util::future::join(
         start(run, &world, options.clone()),
-        owners[0].expect(&world, 1..=1, read, StatusCode::UNAUTHORIZED),
+        owners[0].expect(&world, 1..=1, read.clone(), StatusCode::UNAUTHORIZED),
     )
     .await;
     if let Some(error) = ended {
         return Err(Violation::liveness(format!("backups: a new key is refused: {error}")));
     }
     refused?;
+    // By now the suspension has moved from the directory into the log.
+    owners[1].expect(&world, 1..=1, read, StatusCode::UNAUTHORIZED).await?;
 
     let (operator, mut ids) = (Caller::with_key(&key), Vec::new());
     for resume in ["/cluster/tokens/a/resume", "/cluster/tokens/b/resume"] {
