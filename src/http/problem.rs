@@ -105,7 +105,6 @@ impl Problem {
         Self::new(Code::INTERNAL, "the node failed to answer, which is a bug; see its log")
     }
 
-    #[cfg(feature = "app")]
     pub(crate) fn detail(&self) -> &str {
         &self.detail
     }

@@ -10,15 +10,13 @@ use std::time::Duration;
 use sha2::{Digest as _, Sha256};
 
 use super::error::{ProposeError, ReadError};
-use super::member::Member;
 use super::timing::REQUEST_DEADLINE;
 use super::warrant::CONFIRMATION;
 use super::{Consistency, Node};
 use crate::access::{AccessRole, Secret};
 use crate::env::{Env, rt};
-use crate::machine::command::encode_tokens;
-use crate::machine::tokens::{Digest, TokenChange, Tokens};
-use crate::machine::{IdempotencyKey, Machine, TOKENS_MAX, Timestamp, Token, Version};
+use crate::machine::tokens::{Checks, Digest, TokenChange};
+use crate::machine::{Machine, TOKENS_MAX, Timestamp, Token, Version};
 use crate::program_name::PROGRAM;
 use crate::quote::quoted;
 
@@ -216,6 +214,23 @@ impl<E: Env, M: Machine> Node<E, M> {
         resumed.ok_or(TokenError::Unknown)
     }
 
+    /// Makes every node with TLS check its callers, for good. Nothing is changed if it `only_validates`.
+    pub(crate) async fn enforce_checks(&self, only_validates: bool) -> Result<(), TokenError> {
+        let (deadline, change) =
+            (rt::now::<E>() + REQUEST_DEADLINE, TokenChange::Enforce(Checks::All));
+        let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
+        if image.state().active().version.format < change.format() {
+            return Err(TokenError::UpgradeNeeded(change.format()));
+        }
+        drop(image);
+        if only_validates {
+            return Ok(());
+        }
+        let _request = self.parts.setup.take_request().ok_or(ProposeError::Stopping)?;
+        self.member().ok_or(ProposeError::NoLeader)?.change_tokens(&change, deadline).await?;
+        Ok(())
+    }
+
     /// Makes `change`, and returns the token with `digest` afterwards.
     async fn change_token(
         &self,
@@ -225,6 +240,9 @@ impl<E: Env, M: Machine> Node<E, M> {
     ) -> Result<Option<Token>, TokenError> {
         let _request = self.parts.setup.take_request().ok_or(ProposeError::Stopping)?;
         let member = self.member().ok_or(ProposeError::NoLeader)?;
+        if member.active_version().format < change.format() {
+            return Err(TokenError::UpgradeNeeded(change.format()));
+        }
         // A suspension that came later would undo the change.
         member.replicate_safeguards(deadline).await?;
         Ok(member.change_tokens(change, deadline).await?.get(digest))
@@ -261,24 +279,5 @@ impl<E: Env, M: Machine> Node<E, M> {
         let confirming = rt::timeout::<E, _>(REQUEST_DEADLINE, member.confirm_credentials());
         Box::pin(confirming).await.ok_or(ReadError::NoLeader)?;
         Ok(())
-    }
-}
-
-impl<E: Env> Member<E> {
-    /// Makes `change`, and returns the tokens afterwards.
-    pub(super) async fn change_tokens(
-        &self,
-        change: &TokenChange,
-        deadline: rt::Instant<E>,
-    ) -> Result<Tokens, TokenError> {
-        if self.active_version().format < change.format() {
-            return Err(TokenError::UpgradeNeeded(change.format()));
-        }
-        // A key allows retries. The state does not remember it, because the change can be repeated.
-        let key = IdempotencyKey::new("token".to_owned(), 0).ok();
-        let stamp = self.submit(Some(encode_tokens(change)), key, deadline).await?.stamp;
-        let applied = self.wait_for(|image| image.state().last_stamp() >= stamp);
-        let image = rt::timeout::<E, _>(deadline - rt::now::<E>().min(deadline), applied).await;
-        Ok(image.flatten().ok_or(ProposeError::Unknown)?.state().tokens().clone())
     }
 }

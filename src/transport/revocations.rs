@@ -6,12 +6,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
-use sha2::{Digest, Sha256};
 
 /// Names one certificate.
 pub(crate) type CertificateId = [u8; 32];
 
+#[cfg(feature = "tls")]
 pub(super) fn id_of(issuer: &str, serial: &[u8]) -> CertificateId {
+    use sha2::{Digest, Sha256};
     Sha256::new().chain_update(issuer).chain_update([0]).chain_update(serial).finalize().into()
 }
 

@@ -24,21 +24,21 @@ use super::error::RunError;
 use super::member::Member;
 use super::options::NodeOptions;
 use super::timing::REQUEST_DEADLINE;
-use super::tokens::TokenError;
-use super::{Consistency, Node, ProposeError};
+use super::{Node, ProposeError};
 use crate::env::{Env, rt};
-use crate::machine::tokens::{CERTIFICATES_MAX, Checks, TokenChange};
-use crate::machine::{Machine, Version};
+use crate::machine::command::encode_tokens;
+use crate::machine::tokens::{CERTIFICATES_MAX, Checks, TokenChange, Tokens};
+use crate::machine::{IdempotencyKey, Machine, Version};
 use crate::program_name::PROGRAM;
 use crate::raft::storage::{OpenError, SafeguardStore, Safeguards, Store};
 use crate::transport::Transport;
 
 mod posture;
+#[cfg(feature = "http")]
 mod rehearsal;
 
 use self::posture::Opening;
 pub(crate) use self::posture::{KafkaPort, Posture};
-use self::rehearsal::Rehearsal;
 #[cfg(feature = "http")]
 pub(crate) use self::rehearsal::UncheckedCaller;
 
@@ -46,11 +46,13 @@ pub(crate) use self::rehearsal::UncheckedCaller;
 const REVOCATIONS_PER_COMMAND: usize = 1_000;
 
 /// The security of one node.
+#[derive(Default)]
 pub(crate) struct Protection {
     posture: Mutex<Posture>,
     /// The row in the directory, and the way to change it. It is locked while the log gets its facts.
     stored: tokio::sync::Mutex<Option<(Safeguards, SafeguardStore)>>,
-    pub(crate) rehearsal: Rehearsal,
+    #[cfg(feature = "http")]
+    pub(crate) rehearsal: rehearsal::Rehearsal,
     /// The warnings of the Kafka port.
     pub(crate) further_warnings: OnceLock<Box<dyn Fn() -> Vec<String> + Send + Sync>>,
 }
@@ -76,8 +78,7 @@ impl Protection {
             is_insecure: options.insecure,
             ..Posture::default()
         };
-        let (stored, rehearsal, further_warnings) = Default::default();
-        Self { posture: Mutex::new(posture), stored, rehearsal, further_warnings }
+        Self { posture: Mutex::new(posture), ..Self::default() }
     }
 
     /// Describes a port. Call this before the node runs.
@@ -165,6 +166,20 @@ impl<E: Env> Member<E> {
         self.images.borrow().state().tokens().checks()
     }
 
+    /// Makes `change`, whose format must be active. Returns the tokens afterwards.
+    pub(super) async fn change_tokens(
+        &self,
+        change: &TokenChange,
+        deadline: rt::Instant<E>,
+    ) -> Result<Tokens, ProposeError> {
+        // A key allows retries. The state does not remember it, because the change can be repeated.
+        let key = IdempotencyKey::new("token".to_owned(), 0).ok();
+        let stamp = self.submit(Some(encode_tokens(change)), key, deadline).await?.stamp;
+        let applied = self.wait_for(|image| image.state().last_stamp() >= stamp);
+        let image = rt::timeout::<E, _>(deadline - rt::now::<E>().min(deadline), applied).await;
+        Ok(image.flatten().ok_or(ProposeError::Unknown)?.state().tokens().clone())
+    }
+
     /// Whether the log lacks a fact that only the directory has.
     fn has_own_safeguards(&self) -> bool {
         let own = self.setup.protection.safeguards();
@@ -175,7 +190,7 @@ impl<E: Env> Member<E> {
     pub(super) async fn replicate_safeguards(
         &self,
         deadline: rt::Instant<E>,
-    ) -> Result<(), TokenError> {
+    ) -> Result<(), ProposeError> {
         if !self.has_own_safeguards() {
             return Ok(());
         }
@@ -227,7 +242,8 @@ impl<E: Env> Member<E> {
     /// remembers nothing, so that its operator can take them back.
     pub(super) async fn keep_safeguards(&self) -> Result<(), OpenError> {
         let revoked = self.exchange_revocations();
-        if !revoked.is_empty() && self.is_ready() {
+        let is_stored = || self.active_version().format >= Version::FORMAT_SECURED;
+        if !revoked.is_empty() && self.is_ready() && is_stored() {
             let deadline = rt::now::<E>() + self.stretch(REQUEST_DEADLINE);
             let change = TokenChange::RevokeCertificates(revoked);
             if let Err(error) = self.change_tokens(&change, deadline).await {
@@ -271,26 +287,6 @@ impl<E: Env, M: Machine> Node<E, M> {
         } else {
             SignIn::Rehearsed
         }
-    }
-
-    /// Makes every node with TLS check its callers, for good. Nothing is changed if it `only_validates`.
-    pub(crate) async fn enforce_checks(&self, only_validates: bool) -> Result<(), TokenError> {
-        let (deadline, change) =
-            (rt::now::<E>() + REQUEST_DEADLINE, TokenChange::Enforce(Checks::All));
-        let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
-        if image.state().active().version.format < change.format() {
-            return Err(TokenError::UpgradeNeeded(change.format()));
-        }
-        drop(image);
-        if only_validates {
-            return Ok(());
-        }
-        let _request = self.parts.setup.take_request().ok_or(ProposeError::Stopping)?;
-        self.member()
-            .ok_or(ProposeError::NoLeader)?
-            .change_tokens(&change, deadline)
-            .await
-            .map(drop)
     }
 
     /// The gaps in this node's security, and the certificates that end soon.

@@ -11,15 +11,14 @@ use crate::quote::shortened;
 const CALLERS_MAX: usize = 256;
 
 /// A caller that the checks would refuse.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
-#[cfg_attr(feature = "http", schema(examples(json!({
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[schema(examples(json!({
     "port": "kafka",
     "name": "User:alice",
     "address": "10.0.0.7",
     "reason": "it lacks the permission Create on the topic \"orders\"",
     "requests": 3
-}))))]
+})))]
 pub(crate) struct UncheckedCaller {
     /// `http` or `kafka`.
     pub(crate) port: String,
