@@ -68,6 +68,7 @@ fn the_manual_gives_out_and_revokes_credentials_and_keeps_them_private() {
         assert!(is_private(&cluster, name), "{name}");
     }
     assert!(!is_private(&cluster, "ca.pem"));
+    wait_for("the audit log names the backup", || cluster.node(1).log().find("/cluster/backup"));
 }
 
 #[test]

@@ -8,7 +8,7 @@
 //! - Nodes renew their certificates, and load a new key, without a restart or an election.
 //! - A revocation that one node has read holds at all nodes, also without its file.
 //! - No start lets strangers in by mistake, or founds a second cluster: see `starts`.
-//! - A restore brings no token back, and works under a new key: see `starts`.
+//! - A restore brings no token back, and works under a new key: see `restores`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,13 +30,15 @@ use crate::record::hosts::host;
 use crate::world::env::SimEnv;
 
 mod callers;
+mod restores;
 mod ring;
 mod starts;
 
 pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
     let (size, world) = (run.cluster.size(), run.cluster.world().clone());
     world.net().admit_strangers();
-    let lifetime = Duration::from_secs(run.rng.random_range(8..16));
+    // Frequent renewals would hide a node that overlooks a new key.
+    let lifetime = run.one_in(2).then(|| Duration::from_secs(run.rng.random_range(8..16)));
     let ring = Arc::new(Ring::new(run.rng.random(), world.clock(&host(1)).now(), size, lifetime));
     let of_nodes = Arc::clone(&ring);
     let configure = move |options: &mut NodeOptions| of_nodes.configure(options);
@@ -54,14 +56,16 @@ pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
         secure(&mut run, &ring, &stranger).await?;
         workload
     };
-    outlive_certificates(&run, lifetime).await?;
-    revoke_at_one_node(&mut run, &ring).await?;
+    if let Some(lifetime) = lifetime {
+        outlive_certificates(&run, lifetime).await?;
+    }
     replace_key(&mut run, &ring).await?;
+    let revoked = revoke_at_one_node(&mut run, &ring).await?;
     starts::try_mistakes(&mut run, &ring).await?;
-    let backup = starts::back_up(&run, &ring).await?;
+    let saved = restores::back_up(&run, &ring).await?;
     stranger.leave()?;
     let run = run.finish(workload).await?;
-    starts::restore(&run, &ring, backup).await?;
+    restores::play(&run, &ring, saved, &revoked).await?;
     Ok(run)
 }
 
@@ -75,7 +79,7 @@ async fn found(run: &mut Run, ring: &Ring) -> Result<(), Violation> {
     for id in 1..=size {
         // With `allow`, no flag of the node asks for credentials. Only its cluster does.
         let http = if run.one_in(3) { TlsMode::Require } else { TlsMode::Allow };
-        ring.set_flags(id, Flags::Keyed { raft: TlsMode::Require, http });
+        ring.set_flags(id, Flags::Keyed { raft: TlsMode::Require, http, insecure: false });
         run.cluster.start(id);
     }
     run.pause(0..2_500).await;
@@ -88,7 +92,11 @@ async fn found(run: &mut Run, ring: &Ring) -> Result<(), Violation> {
 /// Follows "Secure a running cluster".
 async fn secure(run: &mut Run, ring: &Ring, stranger: &Stranger) -> Result<(), Violation> {
     let (size, world) = (run.cluster.size(), run.cluster.world().clone());
-    let stage = |mode| move |id| ring.set_flags(id, Flags::Keyed { raft: mode, http: mode });
+    let keeps_flag = run.one_in(2);
+    let stage = |mode| {
+        let insecure = keeps_flag && mode != TlsMode::Require;
+        move |id| ring.set_flags(id, Flags::Keyed { raft: mode, http: mode, insecure })
+    };
     roll(run, stage(TlsMode::Allow)).await?;
     sign_clients_in(run, ring);
     roll(run, stage(TlsMode::Prefer)).await?;
@@ -129,8 +137,8 @@ async fn outlive_certificates(run: &Run, lifetime: Duration) -> Result<(), Viola
     Ok(())
 }
 
-/// One node has the list for a while. Then a node restarts.
-async fn revoke_at_one_node(run: &mut Run, ring: &Ring) -> Result<(), Violation> {
+/// One node has the list for a while. Then a node restarts. Returns the revoked client.
+async fn revoke_at_one_node(run: &mut Run, ring: &Ring) -> Result<Caller, Violation> {
     let (size, world) = (run.cluster.size(), run.cluster.world().clone());
     let ((tls, list), read) = (ring.revocable_client(), (Method::GET, "/get_active_brokers"));
     let client = Caller { tls: Some(tls), ..Caller::PLAIN };
@@ -146,7 +154,7 @@ async fn revoke_at_one_node(run: &mut Run, ring: &Ring) -> Result<(), Violation>
     for id in 1..=size {
         client.expect(&world, id..=id, read.clone(), StatusCode::UNAUTHORIZED).await?;
     }
-    Ok(())
+    Ok(client)
 }
 
 /// Follows "Replace the key". In half of the runs, a node fails in each step.

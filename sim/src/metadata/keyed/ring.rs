@@ -17,15 +17,15 @@ use crate::record::hosts::host;
 #[derive(Clone, Copy)]
 pub(super) enum Flags {
     Insecure,
-    Keyed { raft: TlsMode, http: TlsMode },
+    Keyed { raft: TlsMode, http: TlsMode, insecure: bool },
 }
 
 pub(super) struct Ring {
     seed: [u8; 32],
     created: Duration,
     size: NodeId,
-    /// Of the nodes' certificates.
-    lifetime: Duration,
+    /// Of the nodes' certificates, if it is not the default.
+    lifetime: Option<Duration>,
     files: Arc<Mutex<Files>>,
 }
 
@@ -53,7 +53,12 @@ pub(super) fn tls_of(key: &ClusterKey) -> TlsOptions {
 }
 
 impl Ring {
-    pub(super) fn new(seed: [u8; 32], created: Duration, size: NodeId, lifetime: Duration) -> Self {
+    pub(super) fn new(
+        seed: [u8; 32],
+        created: Duration,
+        size: NodeId,
+        lifetime: Option<Duration>,
+    ) -> Self {
         let of_operator = create(seed, 0, created);
         let of_nodes = (1..=size).map(|id| (id, of_operator.text())).collect();
         let (lists, flags) = Default::default();
@@ -101,7 +106,7 @@ impl Ring {
     pub(super) fn configure(&self, options: &mut NodeOptions) {
         let (id, files) = (options.id, Arc::clone(&self.files));
         options.ensemble = (1..=self.size).map(|id| format!("{}:5010", host(id))).collect();
-        let Flags::Keyed { raft, http } = self.files.lock().flags[&id] else {
+        let Flags::Keyed { raft, http, insecure } = self.files.lock().flags[&id] else {
             options.insecure = true;
             return;
         };
@@ -109,7 +114,9 @@ impl Ring {
             let files = files.lock();
             (files.of_nodes[&id].clone(), files.lists.get(&id).cloned().unwrap_or_default())
         };
-        let mut tls = TlsOptions::from_key_texts(source).with_certificate_lifetime(self.lifetime);
+        let tls = TlsOptions::from_key_texts(source);
+        let mut tls = self.lifetime.into_iter().fold(tls, TlsOptions::with_certificate_lifetime);
+        options.insecure = insecure;
         (tls.mode, tls.http_mode) = (raft, Some(http));
         options.tls = Some(tls);
         options.admin_token = Some(Secret::new(ADMIN_TOKEN.to_owned()));
