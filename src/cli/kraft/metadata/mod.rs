@@ -29,7 +29,6 @@ mod moments;
 pub(super) mod moves;
 pub(super) mod partitions;
 mod plan;
-mod properties;
 mod repair;
 pub(super) mod topics;
 mod unclean;

@@ -8,8 +8,7 @@ use std::path::Path;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
-use super::kafka::{addr, described};
-use super::{Common, Failure, print};
+use super::{Common, Failure, addr, described, print};
 use crate::access::AccessRole;
 use crate::cli::files::conceal_output;
 use crate::cli::{cert, key};

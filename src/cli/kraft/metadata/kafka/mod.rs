@@ -2,10 +2,12 @@
 
 use clap::Subcommand;
 
-use super::{Args, Common, Failure, folders, migration, print, properties, table, users};
+use super::{Args, Common, Failure, folders, migration, print, table, users};
 use crate::cli::recovery::date;
 use crate::kraft::api::KafkaStatus;
 use crate::kraft::metadata::{KafkaController, Timestamp};
+
+mod properties;
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -78,7 +80,7 @@ async fn run_online(common: Common, command: Online) -> Result<(), Failure> {
 }
 
 /// The `HOST:PORT` of a controller.
-pub(super) fn addr(KafkaController { host, port, .. }: &KafkaController) -> String {
+fn addr(KafkaController { host, port, .. }: &KafkaController) -> String {
     if host.as_str().contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
