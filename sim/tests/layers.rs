@@ -262,12 +262,14 @@ fn layers_import_only_those_below_them() {
 
 #[test]
 fn no_modules_import_each_other_in_a_circle() {
+    let mut circles = BTreeMap::new();
     for source in ["src", "sim/src"] {
         for (folder, imports) in Code::read(source).imports() {
-            let circle = circle(&imports);
-            assert!(circle.is_empty(), "in {source}/{}: {circle:?}", folder.join("/"));
+            circles.insert(format!("{source}/{}", folder.join("/")), circle(&imports));
         }
     }
+    circles.retain(|_, circle| !circle.is_empty());
+    assert!(circles.is_empty(), "{circles:#?}");
 }
 
 #[test]

@@ -36,6 +36,7 @@
 //! | `snapshot`, `backup` | copies of the state |
 //! | `guards/`, `findings` | bugs in the machine: unreadable states, differences between nodes, panics |
 //! | `companion` | files that a service keeps beside the state |
+//! | `protection/`, `safeguards` | which ports may be open, and what the cluster remembers of its security |
 //! | `tokens`, `warrant` | the tokens of HTTP clients, and the right to make a change |
 //! | `status`, `status_updates`, `readiness`, `problems`, `metrics` | the condition of the node and its cluster |
 //! | `timing` | durations that depend on each other |
@@ -82,6 +83,7 @@ mod readiness;
 mod requests;
 mod rivalry;
 mod run;
+mod safeguards;
 mod service;
 mod setup;
 mod snapshot;

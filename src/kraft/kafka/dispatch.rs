@@ -3,7 +3,6 @@
 use std::net::IpAddr;
 use std::pin::Pin;
 
-use super::authorizer::has_super_unit;
 use super::front::Front;
 use super::handling::{Audit, Handling, Rights, Route, Sender, Work};
 use super::protocol::quorum::{
@@ -13,6 +12,7 @@ use super::protocol::security::{Principal, acl};
 use super::protocol::wire::{Field, Form, Reader};
 use super::protocol::{self, APIS, Header, Request, code, with_apis};
 use super::session::{ANONYMOUS, Call, Sasl, Session, java_host};
+use super::super_units::has_super_unit;
 use crate::audit::{Author, Via, Visit};
 use crate::env::{Env, rt};
 use crate::http::sharing::aside;

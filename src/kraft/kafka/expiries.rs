@@ -1,10 +1,7 @@
 //! Warns before the certificate of a broker expires. Brokers cannot renew theirs.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-
-use parking_lot::Mutex;
 
 use super::front::Front;
 use super::session::Call;
@@ -12,9 +9,6 @@ use crate::env::{Env, rt};
 
 /// A warning ends this long after the last heartbeat with that certificate.
 const MEMORY: Duration = Duration::from_secs(30);
-
-/// For each broker whose certificate ends soon: that end, and the time of its last heartbeat.
-pub(super) type Expiries<E> = Arc<Mutex<BTreeMap<i32, (String, rt::Instant<E>)>>>;
 
 impl<E: Env> Front<E> {
     /// Looks at the certificate with which `broker` has sent an accepted heartbeat.

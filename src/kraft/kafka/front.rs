@@ -11,7 +11,6 @@ use tokio::sync::Semaphore;
 use super::KafkaOptions;
 use super::archive::Archive;
 use super::buckets::Buckets;
-use super::expiries::Expiries;
 use super::fault::Fault;
 use super::leadership::Leadership;
 use super::observers::Observers;
@@ -49,6 +48,9 @@ pub(super) enum Trouble {
     Stray,
     Migration,
 }
+
+/// For each broker whose certificate ends soon: that end, and the time of its last heartbeat.
+type Expiries<E> = Arc<Mutex<BTreeMap<i32, (String, rt::Instant<E>)>>>;
 
 /// The listener of one node. Each file of this folder adds the methods for one subject.
 pub(super) struct Front<E: Env> {

@@ -11,7 +11,7 @@
 //! | `server`, `dispatch`, `handling` | connections and frames; the choice of a handler, and its treatment |
 //! | `fetch`, `fetch_snapshot`, `quorum` | the requests about the log and the controllers |
 //! | `brokers`, `topics`, `partitions`, `configs`, `features`, `acls`, `clients`, `tokens`, `controllers` | the other requests |
-//! | `session`, `security`, `mapping`, `authorizer`, `grants`, `rights` | the user of a connection, and its rights |
+//! | `session`, `security`, `mapping`, `authorizer`, `super_units`, `grants`, `rights` | the user of a connection, and its rights |
 //! | `admission`, `sign_in` | the accepted protocols and mechanisms; the listener's side of SASL |
 //! | `expiries` | warns before the certificate of a broker ends |
 //! | `chores` | no-ops, and the removal of expired tokens |
@@ -91,13 +91,12 @@ mod sight;
 mod sign_in;
 mod snapshots;
 mod strays;
+mod super_units;
 mod tokens;
 mod topics;
 mod voters;
 
 pub use self::authorizer::Authorizer;
-#[cfg(feature = "cli")]
-pub(crate) use self::authorizer::{BROKER_MAPPING_RULES, SUPER_UNITS};
 use self::front::Front;
 pub use self::mapping::PrincipalRules;
 pub use self::migration::folder;
@@ -109,6 +108,8 @@ pub(crate) use self::security::BrokerAccess;
 pub(crate) use self::security::{
     ClientAuth, ListenerSecurity, SaslLogin, SaslMechanism, SecurityProtocol,
 };
+#[cfg(feature = "cli")]
+pub(crate) use self::super_units::{BROKER_MAPPING_RULES, SUPER_UNITS};
 
 /// Default of [`KafkaOptions::id_offset`].
 pub const ID_OFFSET: u32 = 3_000;

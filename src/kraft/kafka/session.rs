@@ -19,13 +19,13 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::archive::Borrowed;
-use super::authorizer::is_super_unit;
 use super::dead_end::DeadEnd;
 use super::front::Front;
 use super::grants::Grants;
 use super::introduction::Introduction;
 use super::security::scram::Challenge;
 use super::security::{SaslMechanism, SecurityProtocol};
+use super::super_units::is_super_unit;
 use crate::env::Env;
 use crate::kraft::metadata::{ScramKeys, ScramMechanism, State};
 use crate::quote::quoted;

@@ -66,13 +66,13 @@ pub(super) enum Opening {
 
 impl Posture {
     /// Whether the checks of the cluster decide about the sign-in.
-    pub(super) fn leaves_sign_in_to_cluster(&self) -> bool {
+    pub(crate) fn leaves_sign_in_to_cluster(&self) -> bool {
         self.auth.is_none() && self.http_tls.is_some()
     }
 
     /// Whether the node refuses strangers while it does not know the checks. With an open Raft port,
     /// that would keep nobody out.
-    pub(super) fn is_wary(&self) -> bool {
+    pub(crate) fn is_wary(&self) -> bool {
         self.raft_tls == Some(TlsMode::Require) && !self.is_insecure
     }
 
@@ -170,7 +170,7 @@ impl Posture {
     }
 
     /// Whether it has TLS, and would start without the operator's permission too.
-    pub(super) fn is_needlessly_insecure(&self) -> bool {
+    pub(crate) fn is_needlessly_insecure(&self) -> bool {
         let strict = Self { is_insecure: false, ..*self };
         self.is_insecure
             && self.raft_tls == Some(TlsMode::Require)
