@@ -104,7 +104,7 @@ codes! {
     REQUEST_TIMEOUT = "request_timeout", REQUEST_TIMEOUT;
     /// The Idempotency-Key was used with another request.
     IDEMPOTENCY_KEY_REUSED = "idempotency_key_reused", CONFLICT;
-    /// A token has that name already, or the cluster has 1000 tokens.
+    /// A token has that name already, the cluster has 1000 tokens, or the token to resume is revoked.
     TOKEN_CONFLICT = "token_conflict", CONFLICT;
     /// The checks cannot be enforced yet; the detail has the reason. Nothing was changed.
     NOT_SECURED = "not_secured", CONFLICT;

@@ -30,7 +30,7 @@ refusals! {
         [Code::INVALID_QUERY, Code::TOKEN_CONFLICT, Code::UPGRADE_NEEDED, Code::OUTCOME_UNKNOWN];
     RevokeRefusals: WITHOUT_BODY, READ, [Code::INVALID_PATH, Code::UNKNOWN_TOKEN, Code::OUTCOME_UNKNOWN];
     ResumeRefusals: WITHOUT_BODY, READ,
-        [Code::INVALID_PATH, Code::INVALID_FIELD, Code::UNKNOWN_TOKEN, Code::UPGRADE_NEEDED, Code::OUTCOME_UNKNOWN];
+        [Code::INVALID_PATH, Code::TOKEN_CONFLICT, Code::UNKNOWN_TOKEN, Code::UPGRADE_NEEDED, Code::OUTCOME_UNKNOWN];
 }
 
 const READ: [Code; 2] = [Code::NO_LEADER, Code::STARTING];
@@ -186,7 +186,8 @@ pub(super) async fn revoke<E: Env, M: Machine>(
     if !validate_only {
         return Ok(Json(node.revoke_token(&name).await?));
     }
-    newest(&node, &name).await
+    let newest = node.tokens().await?.into_iter().rfind(|token| token.name == name);
+    Ok(Json(newest.ok_or(TokenError::Unknown)?))
 }
 
 /// Resume a token
@@ -207,15 +208,7 @@ pub(super) async fn resume<E: Env, M: Machine>(
 ) -> Result<Json<Token>, Problem> {
     let (mut head, validate_only) = validation::without_body::<E>(request).await?;
     let name = path_text(&mut head, &()).await?;
-    if !validate_only {
-        return Ok(Json(node.resume_token(&name).await?));
-    }
-    newest(&node, &name).await
-}
-
-async fn newest<E: Env, M: Machine>(node: &Node<E, M>, name: &str) -> Result<Json<Token>, Problem> {
-    let newest = node.tokens().await?.into_iter().rfind(|token| token.name == name);
-    Ok(Json(newest.ok_or(TokenError::Unknown)?))
+    Ok(Json(node.resume_token(&name, validate_only).await?))
 }
 
 impl From<TokenError> for Problem {
@@ -224,7 +217,7 @@ impl From<TokenError> for Problem {
             TokenError::Read(error) => return error.into(),
             TokenError::Propose(error) => return error.into(),
             TokenError::Invalid(_) => Code::INVALID_FIELD,
-            TokenError::Taken(_) | TokenError::Full => Code::TOKEN_CONFLICT,
+            TokenError::Taken(_) | TokenError::Full | TokenError::Revoked => Code::TOKEN_CONFLICT,
             TokenError::Unknown => Code::UNKNOWN_TOKEN,
             TokenError::UpgradeNeeded(_) => Code::UPGRADE_NEEDED,
         };

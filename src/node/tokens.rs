@@ -50,6 +50,9 @@ pub enum TokenError {
     /// There are too many tokens.
     #[error("the cluster has {TOKENS_MAX} tokens; revoke some first")]
     Full,
+    /// A revoked token cannot be resumed.
+    #[error("the token is revoked for good; create a new one")]
+    Revoked,
     /// No token has this name.
     #[error("no token has this name")]
     Unknown,
@@ -198,20 +201,30 @@ impl<E: Env, M: Machine> Node<E, M> {
         token.ok_or(TokenError::Unknown)
     }
 
-    /// Ends the suspension of the token `name`.
-    pub(crate) async fn resume_token(&self, name: &str) -> Result<Token, TokenError> {
+    /// Ends the suspension of the token `name`. Nothing is changed if it `only_validates`.
+    pub(crate) async fn resume_token(
+        &self,
+        name: &str,
+        only_validates: bool,
+    ) -> Result<Token, TokenError> {
         let deadline = rt::now::<E>() + REQUEST_DEADLINE;
         let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
         let digest = image.state().tokens().named(name).ok_or(TokenError::Unknown)?;
         let token = image.state().tokens().get(&digest).ok_or(TokenError::Unknown)?;
+        let (change, format) = (TokenChange::Resume(digest), image.state().active().version.format);
         drop(image);
         if token.revoked.is_some() {
-            return Err(TokenError::Invalid(
-                "the token is revoked for good; create a new one".into(),
-            ));
+            return Err(TokenError::Revoked);
         }
-        let resumed = self.change_token(&TokenChange::Resume(digest), &digest, deadline).await?;
-        resumed.ok_or(TokenError::Unknown)
+        if format < change.format() {
+            return Err(TokenError::UpgradeNeeded(change.format()));
+        }
+        if only_validates {
+            return Ok(token);
+        }
+        let token =
+            self.change_token(&change, &digest, deadline).await?.ok_or(TokenError::Unknown)?;
+        if token.revoked.is_some() { Err(TokenError::Revoked) } else { Ok(token) }
     }
 
     /// Makes every node with TLS check its callers, for good. Nothing is changed if it `only_validates`.

@@ -208,6 +208,14 @@ fn a_restore_stays_secured_and_suspends_its_tokens() {
     cluster.run(1, command(&cluster, 1, &KEY));
     wait_for_health(&cluster, &KEY);
     assert_eq!(["former", "deploy"].map(|it| ask(&cluster, it).is_ok()), [false, true]);
+    attempt(&cluster, "tokens revoke former", &KEY).unwrap();
+    for line in ["tokens resume former", "tokens resume former --dry-run"] {
+        let refusal = attempt(&cluster, line, &KEY).unwrap_err();
+        assert!(
+            refusal.contains("revoked for good") && refusal.contains("token_conflict"),
+            "{refusal}"
+        );
+    }
     restore(&mut cluster, &["--keep-tokens"]);
     ask(&cluster, "former").unwrap();
 }
