@@ -115,6 +115,11 @@ fn check_request(name: &str, lifetime: Option<Duration>) -> Result<(), TokenErro
     Ok(())
 }
 
+fn check_format(change: &TokenChange, active: Version) -> Result<(), TokenError> {
+    let needed = change.format();
+    if active.format < needed { Err(TokenError::UpgradeNeeded(needed)) } else { Ok(()) }
+}
+
 /// The tokens of HTTP clients: see [`NodeOptions::authenticates`](super::NodeOptions::authenticates).
 impl<E: Env, M: Machine> Node<E, M> {
     /// The tokens by name, also those that were revoked lately.
@@ -211,14 +216,12 @@ impl<E: Env, M: Machine> Node<E, M> {
         let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
         let digest = image.state().tokens().named(name).ok_or(TokenError::Unknown)?;
         let token = image.state().tokens().get(&digest).ok_or(TokenError::Unknown)?;
-        let (change, format) = (TokenChange::Resume(digest), image.state().active().version.format);
+        let (change, active) = (TokenChange::Resume(digest), image.state().active().version);
         drop(image);
         if token.revoked.is_some() {
             return Err(TokenError::Revoked);
         }
-        if format < change.format() {
-            return Err(TokenError::UpgradeNeeded(change.format()));
-        }
+        check_format(&change, active)?;
         if only_validates {
             return Ok(token);
         }
@@ -232,9 +235,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         let (deadline, change) =
             (rt::now::<E>() + REQUEST_DEADLINE, TokenChange::Enforce(Checks::All));
         let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
-        if image.state().active().version.format < change.format() {
-            return Err(TokenError::UpgradeNeeded(change.format()));
-        }
+        check_format(&change, image.state().active().version)?;
         drop(image);
         if only_validates {
             return Ok(());
@@ -253,9 +254,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     ) -> Result<Option<Token>, TokenError> {
         let _request = self.parts.setup.take_request().ok_or(ProposeError::Stopping)?;
         let member = self.member().ok_or(ProposeError::NoLeader)?;
-        if member.active_version().format < change.format() {
-            return Err(TokenError::UpgradeNeeded(change.format()));
-        }
+        check_format(change, member.active_version())?;
         // A suspension that came later would undo the change.
         member.replicate_safeguards(deadline).await?;
         Ok(member.change_tokens(change, deadline).await?.get(digest))
