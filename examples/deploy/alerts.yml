@@ -99,6 +99,12 @@ groups:
         annotations:
           summary: "The state machine of {{ $labels.instance }} has the fault {{ $labels.kind }}. Run the command health."
 
+      - alert: YaktWitness
+        expr: max by (job) (yakt_witnesses) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} may have lost writes, or given wrong answers. Run the command health."
+
       - alert: YaktCertificateExpires
         expr: yakt_tls_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}
@@ -195,6 +201,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} cannot check the disks of some brokers. `yakt health` names the reason."
+
+      - alert: YaktBrokerLags
+        expr: max by (job, broker) (yakt_broker_lag_seconds) >= 10
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Broker {{ $labels.broker }} of {{ $labels.job }} does not apply the metadata. Read its log."
+
+      - alert: YaktKafkaRefusals
+        expr: sum by (job, kind) (increase(yakt_kafka_refusals_total[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} keeps refusing a {{ $labels.kind }}. `yakt health` names it."
 
       # For example, a broker has not returned after a restore, or a stored config harms brokers.
       - alert: YaktKafkaProblem

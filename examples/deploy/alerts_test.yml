@@ -462,3 +462,35 @@ tests:
             exp_annotations:
               summary: "yakt has the problem awaited_broker. `yakt health` names the remedy."
       - {alertname: YaktKafkaProblem, eval_time: 22m}
+
+  - name: a witness, a lagging broker and lasting refusals are reported
+    interval: 1m
+    input_series:
+      - series: 'yakt_witnesses{job="yakt", instance="a"}'
+        values: 0x9 1x20
+      - series: 'yakt_broker_lag_seconds{job="yakt", instance="a", broker="2"}'
+        values: 1x9 60+60x20
+      - series: 'yakt_kafka_refusals_total{job="yakt", instance="a", kind="handshake"}'
+        values: 0 1x8 20+20x20
+    alert_rule_test:
+      - {alertname: YaktWitness, eval_time: 9m}
+      - {alertname: YaktBrokerLags, eval_time: 9m}
+      - {alertname: YaktKafkaRefusals, eval_time: 9m}
+      - alertname: YaktWitness
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: yakt}
+            exp_annotations:
+              summary: "yakt may have lost writes, or given wrong answers. Run the command health."
+      - alertname: YaktBrokerLags
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: yakt, broker: "2"}
+            exp_annotations:
+              summary: "Broker 2 of yakt does not apply the metadata. Read its log."
+      - alertname: YaktKafkaRefusals
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: yakt, kind: handshake}
+            exp_annotations:
+              summary: "yakt keeps refusing a handshake. `yakt health` names it."

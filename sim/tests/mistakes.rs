@@ -6,12 +6,15 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
+use yakt::app::{EffectId, Effects, Outbox, run_effects};
 use yakt::env::rt::{self, Select2};
 use yakt::machine::{IdempotencyKey, Machine, SelfDescribing, Timestamp};
 use yakt::node::{
@@ -30,6 +33,9 @@ struct Ledger<const BUGS: bool> {
     #[serde(serialize_with = "write::<BUGS, _>", deserialize_with = "SelfDescribing::deserialize")]
     notes: Vec<Value>,
     is_half_changed: bool,
+    /// The fees so far, for each deposit after [`Trigger::Mail`].
+    mails: Outbox<u64>,
+    ticket: u64,
 }
 
 fn write<const BUGS: bool, S: Serializer>(notes: &Vec<Value>, to: S) -> Result<S::Ok, S::Error> {
@@ -42,20 +48,31 @@ enum Trigger {
     Output,
     Panic,
     Json,
+    Mail,
+    Sent(EffectId),
+    /// Each call of `apply` draws another ticket.
+    Raffle,
 }
+
+static TICKETS: AtomicU64 = AtomicU64::new(1);
 
 impl<const BUGS: bool> Machine for Ledger<BUGS> {
     type Command = Result<u64, Trigger>;
     type Output = bool;
 
-    fn apply(&mut self, _: Timestamp, command: &Self::Command) -> bool {
+    fn apply(&mut self, now: Timestamp, command: &Self::Command) -> bool {
         self.is_half_changed = true;
         match *command {
             Ok(deposit) => {
                 self.deposits.insert(deposit);
                 self.balance += 100 - u64::from(BUGS && self.triggers.contains(&Trigger::Fee));
+                if self.triggers.contains(&Trigger::Mail) {
+                    self.mails.push(now, 100 * self.deposits.len() as u64 - self.balance);
+                }
             }
             Err(Trigger::Panic) if BUGS => std::panic::resume_unwind(Box::new("planted")),
+            Err(Trigger::Sent(id)) => _ = self.mails.finish(id),
+            Err(Trigger::Raffle) => self.ticket = TICKETS.fetch_add(1, Ordering::Relaxed),
             Err(Trigger::Json) => self.notes.push(1.into()),
             Err(trigger) => drop(self.triggers.insert(trigger)),
         }
@@ -68,6 +85,26 @@ impl<const BUGS: bool> Machine for Ledger<BUGS> {
     }
 }
 
+impl<const BUGS: bool> yakt::App for Ledger<BUGS> {
+    type Query = ();
+    type Answer = ();
+
+    fn query(&self, (): &()) {}
+}
+
+impl<const BUGS: bool> Effects for Ledger<BUGS> {
+    type Effect = u64;
+    type Reply = ();
+
+    fn outbox(&self) -> &Outbox<u64> {
+        &self.mails
+    }
+
+    fn result(id: EffectId, (): ()) -> Self::Command {
+        Err(Trigger::Sent(id))
+    }
+}
+
 /// The latest look of a client at its node.
 #[derive(Clone, Debug, Default)]
 struct View {
@@ -77,6 +114,7 @@ struct View {
     writes: u64,
     is_log_full: bool,
     is_refused: bool,
+    ticket: u64,
 }
 
 #[derive(Default)]
@@ -95,6 +133,10 @@ struct Seen {
     doomed: Option<u64>,
     /// The client of node 1 removes this node.
     removal: Option<u64>,
+    /// The effects that have reached the world.
+    mails: Vec<u64>,
+    /// These nodes must never show a fee.
+    watched: BTreeSet<u64>,
 }
 
 #[derive(Clone)]
@@ -139,12 +181,18 @@ impl Bank {
             .with_log_segment_bytes(2_048)
             .with_heartbeat_interval(Duration::from_millis(150));
         let node = Node::<_, Ledger<BUGS>>::new(env, options);
-        let client = async {
+        let seen = Arc::clone(&self.seen);
+        run_effects(&node, move |_, fees| {
+            seen.lock().mails.push(fees);
+            std::future::ready(Ok::<_, String>(()))
+        });
+        let visits = async {
             loop {
                 sleep(500).await;
                 self.visit(&node).await;
             }
         };
+        let client = async { futures_util::future::join(visits, self.watch(&node)).await.1 };
         let Select2::First(ended) = rt::race::<SimEnv, _, _>(node.run(), client).await;
         let is_refused = match ended {
             Err(RunError::Incompatible(Incompatible::OtherResult { .. })) => true,
@@ -153,6 +201,19 @@ impl Bank {
             other => panic!("node {id} ends with {other:?}"),
         };
         self.seen.lock().views.insert(id, View { is_refused, ..View::default() });
+    }
+
+    /// Reads without a pause while the node is [`watched`](Seen::watched).
+    async fn watch<const BUGS: bool>(&self, node: &Node<SimEnv, Ledger<BUGS>>) -> Infallible {
+        while self.seen.lock().watched.contains(&node.id()) {
+            for consistency in [Consistency::Stale, Consistency::Linearizable] {
+                if let Ok(it) = node.read(consistency, Duration::from_millis(100)).await {
+                    assert_eq!(it.balance, 100 * it.deposits.len() as u64, "{consistency:?}");
+                }
+            }
+            sleep(5).await;
+        }
+        std::future::pending().await
     }
 
     async fn visit<const BUGS: bool>(&self, node: &Node<SimEnv, Ledger<BUGS>>) {
@@ -195,6 +256,7 @@ impl Bank {
         let mut seen = self.seen.lock();
         let view = seen.views.get_mut(&id).unwrap();
         view.problems = problems;
+        view.ticket = read.as_ref().map_or(view.ticket, |it| it.ticket);
         view.served = read.map(|it| {
             (100 * it.deposits.len() as u64 - it.balance, it.triggers.contains(&Trigger::Panic))
         });
@@ -352,6 +414,68 @@ fn a_leader_that_differs_is_found_and_stays_silent() {
             bank.until(is_contained).await;
             (1..=3).for_each(|id| bank.world.kill(&host(id)));
         }
+    });
+}
+
+#[test]
+fn a_leader_that_differs_runs_no_effect_and_only_it_is_named() {
+    for_seeds(|| async {
+        for wrong in [1, 3] {
+            let bank = Bank::open([wrong == 1, false, wrong == 3]).await;
+            bank.trigger(Trigger::Mail);
+            sleep(2_000).await;
+            bank.trigger(Trigger::Fee);
+            bank.until(|id, view| id != wrong || view.problems.contains("differs from")).await;
+            sleep(5_000).await;
+            let (problems, mails) = {
+                let seen = bank.seen.lock();
+                (seen.views[&2].problems.clone(), seen.mails.len())
+            };
+            assert_eq!(problems.contains("dismiss --node"), wrong == 1, "{problems}");
+            bank.suffer(3).await;
+            bank.until(|id, view| id == wrong || view.writes > 3).await;
+            let all = bank.seen.lock().mails.clone();
+            assert!(all.len() > mails && all.iter().all(|fees| *fees == 0), "{all:?}");
+            (1..=3).for_each(|id| bank.world.kill(&host(id)));
+        }
+    });
+}
+
+#[test]
+fn a_restarted_node_shows_no_result_of_a_changed_rule() {
+    for_seeds(|| async {
+        for id in [1, 3] {
+            let bank = Bank::open([false; 3]).await;
+            // Its journal has no result that the changed rule would contradict.
+            bank.world.kill(&host(id));
+            bank.trigger(Trigger::Fee);
+            sleep(3_000 + bank.world.draw() % 10_000).await;
+            bank.seen.lock().watched.insert(id);
+            bank.start(id, true);
+            bank.until(|other, view| other != id || view.problems.contains("differs from")).await;
+            (1..=3).for_each(|id| bank.world.kill(&host(id)));
+        }
+    });
+}
+
+#[test]
+fn a_state_that_no_replay_repeats_survives_a_power_loss() {
+    for_seeds(|| async {
+        let bank = Bank::open([false; 3]).await;
+        bank.trigger(Trigger::Raffle);
+        bank.until_all(|view| view.problems.contains("differs from")).await;
+        sleep(1_000 + bank.world.draw() % 10_000).await;
+        let ticket = bank.seen.lock().views[&2].ticket;
+        (1..=3).for_each(|id| _ = bank.world.crash(&host(id), CrashMode::Any));
+        let recover = |env| async move {
+            let mut survivor =
+                yakt::recovery::Survivor::read(&env, "/data".as_ref()).await.unwrap();
+            survivor.prepare_recovery::<Ledger<false>>().unwrap();
+            survivor.recover(&env).await.unwrap();
+        };
+        bank.world.start(&host(2), recover).await.unwrap();
+        bank.start(2, false);
+        bank.until(|id, view| id != 2 || (view.writes > 0 && view.ticket == ticket)).await;
     });
 }
 

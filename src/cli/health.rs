@@ -143,8 +143,8 @@ fn outsiders(
             Some(format!("the node at {addr} is not a member of a cluster; see its log"))
         }
         None if is_unfinished => Some(format!(
-            "{addr} does not answer, and has not joined the restored or recovered node; start it \
-             with an empty directory and -e"
+            "{addr} does not answer, and has not joined the restored or recovered node; move its \
+             old directory away, and start it with -e"
         )),
         _ => None,
     };

@@ -1,4 +1,4 @@
-//! `remove`, `promote`, `transfer`, `upgrade` and `skip`: changes of a running cluster.
+//! `remove`, `promote`, `transfer`, `upgrade`, `skip` and `dismiss`: changes of a running cluster.
 
 use super::recovery::recover::is_confirmed;
 use super::remote::{Endpoints, Positional};
@@ -61,6 +61,25 @@ pub(crate) struct SkipArgs {
     /// The index of the entry
     #[arg(long, value_name = "INDEX")]
     index: u64,
+
+    /// Confirm without a question
+    #[arg(short = 'y', long, conflicts_with = "dry_run")]
+    yes: bool,
+
+    #[command(flatten)]
+    change: Change,
+}
+
+/// Accept the cluster's state, although a node has reported a loss or a wrong leader.
+///
+/// `yakt health` names such a node, the witness, and fails until you dismiss it. The directory of a
+/// witness of a loss may be the only one with some acknowledged writes. To keep them, run
+/// `yakt recover` on that directory instead.
+#[derive(clap::Args)]
+pub(crate) struct DismissArgs {
+    /// The id of the witness
+    #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
+    node: NodeId,
 
     /// Confirm without a question
     #[arg(short = 'y', long, conflicts_with = "dry_run")]
@@ -154,4 +173,20 @@ pub(crate) async fn skip(SkipArgs { index, yes, change }: SkipArgs) -> Result<()
     }
     node.skip_entry(index).await?;
     print::result(format_args!("entry {index} is skipped"))
+}
+
+pub(crate) async fn dismiss(DismissArgs { node, yes, change }: DismissArgs) -> Result<(), Failure> {
+    let (_, asked) = change.node().await?;
+    asked.clone().validating_only().dismiss_witness(node).await?;
+    if change.dry_run {
+        return print::result(format_args!("node {node} could be dismissed"));
+    }
+    let question = format!("dismiss node {node}, and continue without the data that only it has");
+    if !yes && !is_confirmed(&question)? {
+        return Err(format!("nothing was changed; give --yes to {question}").into());
+    }
+    asked.dismiss_witness(node).await?;
+    print::result(format_args!(
+        "node {node} is dismissed. If it does not serve, keep its directory, and replace the node."
+    ))
 }

@@ -116,7 +116,8 @@ pub(super) fn different_clusters(answers: &[(&str, ClusterStatus)]) -> Option<St
     (each.len() > 1).then(|| {
         format!(
             "the addresses belong to {} different clusters: {}. If they should be one, keep one \
-             cluster, and let the other nodes join it with empty directories and -e",
+             cluster. Move the directories of the other nodes away, because they may have writes \
+             of their own, and let these nodes join with -e",
             each.len(),
             each.join("; ")
         )

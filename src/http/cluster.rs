@@ -38,7 +38,7 @@ use crate::node::{ClusterStatus, Download, Node, SeenElection};
 /// The description of these endpoints.
 #[derive(OpenApi)]
 #[openapi(
-    paths(status, cluster_watch::watch, remove, promote, transfer, snapshot, upgrade, skip, backup, healthy, ready,
+    paths(status, cluster_watch::watch, remove, promote, dismiss, transfer, snapshot, upgrade, skip, backup, healthy, ready,
         elections, tokens::caller, tokens::list, tokens::add, tokens::revoke, tokens::resume,
         checks::show, checks::enforce),
     components(schemas(Problem)),
@@ -60,6 +60,8 @@ refusals! {
     AnyPath: [Code::METHOD_NOT_ALLOWED];
     RemoveRefusals: [Code::INVALID_PATH, Code::UNKNOWN_MEMBER, Code::LAST_VOTER], WITHOUT_BODY, CHANGE;
     PromoteRefusals: [Code::INVALID_PATH, Code::UNKNOWN_MEMBER], WITHOUT_BODY, CHANGE;
+    DismissRefusals: [Code::INVALID_PATH, Code::UNKNOWN_WITNESS, Code::MACHINE_FAULT], WITHOUT_BODY,
+        [Code::NO_LEADER, Code::STARTING, Code::OUTCOME_UNKNOWN];
     TransferRefusals: BODY, [Code::INVALID_QUERY, Code::UNKNOWN_MEMBER, Code::NOT_A_VOTER], CHANGE;
     SnapshotRefusals: WITHOUT_BODY, [Code::STARTING, Code::MACHINE_FAULT, Code::OUTCOME_UNKNOWN];
     UpgradeRefusals: WITHOUT_BODY, [Code::OUTDATED_MEMBER], CHANGE;
@@ -81,6 +83,7 @@ pub(super) fn cluster_routes<E: Env, M: Machine>() -> Vec<(&'static str, MethodR
         ("/cluster/elections", get(elections::<E, M>)),
         ("/cluster/nodes/{id}", delete(remove::<E, M>)),
         ("/cluster/nodes/{id}/promote", post(promote::<E, M>)),
+        ("/cluster/nodes/{id}/dismiss", post(dismiss::<E, M>)),
         ("/cluster/leader", post(transfer::<E, M>)),
         ("/cluster/snapshot", post(snapshot::<E, M>)),
         ("/cluster/upgrade", post(upgrade::<E, M>)),
@@ -207,6 +210,36 @@ async fn promote<E: Env, M: Machine>(
         (_, false) => node.promote_member(member).await?,
     }
     Ok(Json(node.status()))
+}
+
+/// Dismiss a witness
+///
+/// A witness is a node that has reported a loss of writes, or that has led with a wrong state. The
+/// `problems` of `/cluster` name it, also after its removal. A dismissal accepts the cluster's
+/// present state. The directory of a witness of a loss stays refused. The request can be sent again
+/// after a 504.
+#[utoipa::path(
+    post,
+    path = "/cluster/nodes/{id}/dismiss",
+    operation_id = "dismissWitness",
+    tag = "node",
+    params((
+        "id" = u64,
+        Path,
+        minimum = 1,
+        maximum = 9_007_199_254_740_991_i64,
+        description = "The node's id."
+    ), Validation),
+    responses((status = 204, description = "The witness is dismissed."), DismissRefusals)
+)]
+async fn dismiss<E: Env, M: Machine>(
+    State(node): State<Node<E, M>>,
+    MemberPath(witness): MemberPath,
+    request: Request,
+) -> Result<StatusCode, Problem> {
+    let (_, only_validates) = validation::without_body::<E>(request).await?;
+    node.erased().dismiss(witness, only_validates).await?;
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// A request to make a node the leader.

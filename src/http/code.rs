@@ -96,6 +96,8 @@ codes! {
     UNKNOWN_ENDPOINT = "unknown_endpoint", NOT_FOUND;
     /// The cluster has no node with that id.
     UNKNOWN_MEMBER = "unknown_member", NOT_FOUND;
+    /// No node with this id has reported a loss or a difference.
+    UNKNOWN_WITNESS = "unknown_witness", NOT_FOUND;
     /// No token has that name.
     UNKNOWN_TOKEN = "unknown_token", NOT_FOUND;
     /// The path does not accept that method.

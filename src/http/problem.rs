@@ -7,7 +7,8 @@ use utoipa::ToSchema;
 
 use super::code::Code;
 use crate::node::{
-    BackupError, MemberError, ProposeError, ReadError, SkipError, SnapshotError, UpgradeError,
+    BackupError, DismissError, MemberError, ProposeError, ReadError, SkipError, SnapshotError,
+    UpgradeError,
 };
 
 /// Seconds after which a client should try again. An election has usually ended by then.
@@ -221,6 +222,16 @@ impl From<SkipError> for Problem {
             SkipError::Refused(reason) => Self::new(Code::NOT_SKIPPABLE, reason),
             SkipError::NoLeader => Self::no_leader(),
             SkipError::Unknown => MemberError::Unknown.into(),
+        }
+    }
+}
+
+impl From<DismissError> for Problem {
+    fn from(error: DismissError) -> Self {
+        match error {
+            DismissError::Unknown(_) => Self::new(Code::UNKNOWN_WITNESS, error.to_string()),
+            DismissError::Read(error) => error.into(),
+            DismissError::Propose(error) => error.into(),
         }
     }
 }

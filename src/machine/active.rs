@@ -16,6 +16,7 @@
 use uuid::Uuid;
 
 use super::command::{Instruction, Label};
+use super::evidence::EvidenceList;
 use super::since::in_form;
 use super::{Machine, Replicated, Timestamp, Version, Versions, predecessor};
 use crate::codec::{self, DecodeError, Encoded, FORMAT_VERSION, Parts, UnsupportedVersion};
@@ -201,8 +202,18 @@ impl<M: Machine> Replicated<M> {
             active.since = self.index;
         }
         self.active = Some(active);
+        self.note_evidence(label);
         if matches!(label, Label::Resume { .. }) {
             self.machine.resume_after_loss(now);
+        }
+    }
+
+    /// Applies `label` to the evidence. With a restore or a recovery, the operator has chosen a state.
+    pub(super) fn note_evidence(&mut self, label: Label) {
+        match label {
+            Label::Evidence(change) => self.evidence.apply(change),
+            Label::Resume { .. } => self.evidence = EvidenceList::default(),
+            _ => {}
         }
     }
 

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::caller::Source;
+use super::evidence::EvidenceChange;
 use super::since::in_form;
 use super::tokens::TokenChange;
 use super::{Applicant, Extension, Machine, Proposal, Version, Versions, predecessor};
@@ -45,6 +46,8 @@ pub(crate) enum Label {
     Skip { index: u64 },
     /// A [`Source`] follows, and then a whole command with its own first byte. Format 6.
     Caller,
+    /// Adds or dismisses evidence. Format 7.
+    Evidence(EvidenceChange),
 }
 
 /// Stands in the place of an output. Earlier releases read it as an unknown outcome.
@@ -114,7 +117,8 @@ impl Label {
             | Self::Extension(_)
             | Self::Tokens
             | Self::Skip { .. }
-            | Self::Caller => active,
+            | Self::Caller
+            | Self::Evidence(_) => active,
         }
     }
 }
@@ -126,7 +130,7 @@ pub(crate) enum Instruction<M: Machine> {
     /// A command with [`Label::Caller`].
     Attributed(Source, M::Command),
     Extension(Box<dyn Extension<M>>),
-    /// [`Label::Activate`], [`Label::Resume`] or [`Label::Skip`].
+    /// [`Label::Activate`], [`Label::Resume`], [`Label::Skip`] or [`Label::Evidence`].
     Library(Label),
     Tokens(TokenChange),
 }
@@ -145,9 +149,12 @@ impl<M: Machine> Instruction<M> {
             return decode::<M, _>(command).map(|command| Self::Attributed(source, command));
         }
         match Label::of(bytes) {
-            Some(label @ (Label::Activate { .. } | Label::Resume { .. } | Label::Skip { .. })) => {
-                Ok(Self::Library(label))
-            }
+            Some(
+                label @ (Label::Activate { .. }
+                | Label::Resume { .. }
+                | Label::Skip { .. }
+                | Label::Evidence(_)),
+            ) => Ok(Self::Library(label)),
             Some(Label::Extension(version)) => {
                 Versions::of::<M>().check(Version::new(LABELLED, version.max(M::VERSION)))?;
                 decode_extension(version, bytes, M::read_extension).map(Self::Extension)

@@ -92,6 +92,16 @@ impl<M: Machine> Replicated<M> {
         Ok(self.fingerprint_by(&self.walk(u64::MAX)?))
     }
 
+    /// Whether [`Machine::resume_after_loss`] would change this state at `now`. The error is its
+    /// panic.
+    #[cfg(feature = "app")]
+    pub(crate) fn skips_ahead(&self, now: super::Timestamp) -> Result<bool, String> {
+        let mut resumed = catch_bug(|| self.clone())?;
+        catch_bug(|| resumed.machine.resume_after_loss(now.max(self.last_stamp.next())))?;
+        Ok(resumed.fingerprint().ok().map(|it| it.values)
+            != self.fingerprint().ok().map(|it| it.values))
+    }
+
     /// The length of the machine's part of a snapshot. `None` if it cannot be written.
     pub(crate) fn encoded_bytes(&self) -> Option<u64> {
         let bytes = self.encoding(|| Ok(encoded_len(&self.machine.written()) as u64));

@@ -20,6 +20,11 @@ pub trait Inspect: Any + Send + Sync {
         Version::FIRST
     }
 
+    /// The nodes that have shown a loss of committed entries, and that no operator has dismissed.
+    fn loss_witnesses(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
     /// See [`Machine::object_count`].
     fn object_count(&self) -> usize;
 
@@ -46,6 +51,10 @@ impl<M: Machine> Inspect for Replicated<M> {
 
     fn active_version(&self) -> Version {
         self.active_version()
+    }
+
+    fn loss_witnesses(&self) -> Vec<u64> {
+        self.loss_witnesses().collect()
     }
 
     fn object_count(&self) -> usize {

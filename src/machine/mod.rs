@@ -58,6 +58,7 @@ mod active;
 mod attribution;
 pub(crate) mod caller;
 pub(crate) mod command;
+pub(crate) mod evidence;
 pub(crate) mod examination;
 mod extension;
 mod floor;
@@ -86,13 +87,14 @@ pub use idempotency::{
     IDEMPOTENCY_ENTRIES_MAX, IDEMPOTENCY_KEY_BYTES_MAX, IDEMPOTENCY_RETENTION, IdempotencyKey,
     InvalidIdempotencyKey,
 };
+pub(crate) use proposal::COMPARISON_KEY;
 pub use proposal::{Applied, COMMAND_BYTES_MAX, Outcome, Proposal};
 pub(crate) use replicated::Applying;
 pub(crate) use replicated::EntryResult;
 pub use replicated::Replicated;
 pub use since::Since;
 #[cfg(feature = "http")]
-pub(crate) use since::lasting_hash;
+pub(crate) use since::{hash_in_form, lasting_hash};
 pub(crate) use time::STAMP_MAX_MICROS;
 pub use time::{CLOCK_MAX_MICROS, Timestamp};
 pub(crate) use tokens::TOKENS_MAX;
@@ -295,6 +297,9 @@ pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
     /// Called at one log entry after a [restore or a recovery](crate::recovery). Clients may have
     /// received outputs of commands that are now lost. So skip ahead in counters whose values must
     /// never be used twice. This is a rule of the machine, so changing it needs a new version.
+    ///
+    /// If this method changes nothing, the commands `restore` and `recover` say so, and need a
+    /// confirmation.
     fn resume_after_loss(&mut self, now: Timestamp) {
         let _ = now;
     }

@@ -14,6 +14,7 @@ impl<M: Machine> Replicated<M> {
             history: self.history.clone(),
             terms: self.terms.clone(),
             tokens: self.tokens.clone(),
+            evidence: self.evidence.clone(),
             active: self.active,
             index: self.index,
             ..Self::default()
@@ -29,6 +30,7 @@ impl<M: Machine> Replicated<M> {
         let command = proposal.command.as_deref().unwrap_or_default();
         let Some(label) = Label::of(command) else { return };
         self.active.insert(self.active()).note(label);
+        self.note_evidence(label);
         if let Ok(Some(change)) = label.token_change(command) {
             self.tokens.apply(self.last_stamp, change);
         }

@@ -12,6 +12,9 @@ use crate::codec::DecodeError;
 /// Largest size of an encoded command, in bytes.
 pub const COMMAND_BYTES_MAX: usize = 120 << 10;
 
+/// The key of a tick at which all nodes hash their states. Other ticks have no key.
+pub(crate) const COMPARISON_KEY: &str = "compare";
+
 /// The part of a log entry that the state machine receives.
 ///
 /// The command is kept as bytes, because the Raft layer stores and sends it without knowing its
@@ -83,6 +86,11 @@ impl Proposal {
             command::Label::Skip { index } => Some(index),
             _ => None,
         }
+    }
+
+    /// Whether this is a tick with [`COMPARISON_KEY`].
+    pub(crate) fn asks_for_comparison(&self) -> bool {
+        self.command.is_none() && self.key.as_ref().is_some_and(|it| it.key() == COMPARISON_KEY)
     }
 
     /// Proposes to move cluster time forward.

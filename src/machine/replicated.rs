@@ -1,5 +1,7 @@
 //! A machine with cluster time, a history and an idempotency table.
 
+#![expect(clippy::ref_option_ref, reason = "serde passes each field of `Tail` by reference")]
+
 use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
@@ -7,6 +9,7 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 use super::caller::Source;
 use super::command::{self, Instruction, NoOutput};
+use super::evidence::EvidenceList;
 use super::history::History;
 use super::idempotency::{IdempotencyTable, Recall, Remembered};
 use super::predecessor::{Converted, Predecessor};
@@ -38,6 +41,7 @@ pub struct Replicated<M> {
     pub(super) machine: M,
     pub(super) terms: Terms,
     pub(super) tokens: Tokens,
+    pub(super) evidence: EvidenceList,
     /// `None` in a default state: see [`active_version`](Self::active_version).
     pub(super) active: Option<Active>,
     /// The index of the entry that is being applied. Not part of snapshots.
@@ -88,17 +92,20 @@ struct ReadHead {
 }
 
 /// The end of a snapshot, after the machine. It is optional, because the first builds with format
-/// version 4 did not write it.
+/// version 4 did not write it. It ends with its last part that is not empty.
 #[derive(Serialize)]
-struct Tail<'a, T: Serialize> {
+struct Tail<'a> {
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "without_tag")]
-    terms: Option<T>,
+    terms: Option<&'a Terms>,
     /// From format 5 on.
-    #[serde(skip_serializing_if = "Tokens::is_empty")]
-    tokens: &'a Tokens,
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "without_tag")]
+    tokens: Option<&'a Tokens>,
     /// From format 7 on.
-    #[serde(skip_serializing_if = "Restrictions::is_empty")]
-    restrictions: &'a Restrictions,
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "without_tag")]
+    restrictions: Option<&'a Restrictions>,
+    /// From format 7 on.
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "without_tag")]
+    evidence: Option<&'a EvidenceList>,
 }
 
 impl<M> Deref for Replicated<M> {
@@ -299,15 +306,19 @@ impl<M: Machine> Replicated<M> {
         bytes
     }
 
-    fn envelope(&self) -> (Head<'_>, Tail<'_, &Terms>) {
+    fn envelope(&self) -> (Head<'_>, Tail<'_>) {
         let head = Head {
             active: self.active().written(),
             last_stamp: self.last_stamp,
             history: &self.history,
             answered: self.answered.iter().collect(),
         };
-        let terms = Some(&self.terms).filter(|terms| !terms.is_empty() || !self.tokens.is_empty());
-        (head, Tail { terms, tokens: &self.tokens, restrictions: &self.tokens.restrictions })
+        let evidence = Some(&self.evidence).filter(|it| !it.is_empty());
+        let restrictions =
+            Some(&self.tokens.restrictions).filter(|it| !it.is_empty() || evidence.is_some());
+        let tokens = Some(&self.tokens).filter(|it| !it.is_empty() || restrictions.is_some());
+        let terms = Some(&self.terms).filter(|it| !it.is_empty() || tokens.is_some());
+        (head, Tail { terms, tokens, restrictions, evidence })
     }
 
     /// The whole state as bytes. Equal states have equal bytes on every node.
@@ -357,6 +368,8 @@ impl<M: Machine> Replicated<M> {
         if !parts.is_empty() && active.version.format >= Version::FORMAT_SECURED {
             tokens.restrictions = parts.take()?;
         }
+        let has_evidence = !parts.is_empty() && active.version.format >= Version::FORMAT_EVIDENCE;
+        let evidence = if has_evidence { parts.take()? } else { EvidenceList::default() };
         let has_json = parts.has_json;
         parts.end()?;
         let answered = IdempotencyTable::from_entries(answered);
@@ -368,6 +381,7 @@ impl<M: Machine> Replicated<M> {
             machine,
             terms,
             tokens,
+            evidence,
             active,
             index: 0,
             effect: EntryResult::None,

@@ -41,7 +41,13 @@ pub(super) fn in_form<T>(version: u32, work: impl FnOnce() -> T) -> (T, Form) {
 /// A hash of `value` that is the same in every version of its machine.
 #[cfg(feature = "http")]
 pub(crate) fn lasting_hash(value: &impl Serialize) -> u64 {
-    let walk = in_form(1, || crate::codec::fingerprint::Walk::of(value)).0;
+    hash_in_form(1, value)
+}
+
+/// A hash of the fields that `value` has in this `version` of its machine.
+#[cfg(feature = "http")]
+pub(crate) fn hash_in_form(version: u32, value: &impl Serialize) -> u64 {
+    let walk = in_form(version, || crate::codec::fingerprint::Walk::of(value)).0;
     walk.map_or(0, |walk| walk.fingerprint.values)
 }
 

@@ -10,7 +10,8 @@ use tokio::sync::watch;
 
 use crate::env::{Env, rt};
 use crate::machine::command::Instruction;
-use crate::machine::examination::StateFlaw;
+use crate::machine::evidence::EvidenceList;
+use crate::machine::examination::{StateFingerprint, StateFlaw};
 use crate::machine::retries::EarlierAttempt;
 use crate::machine::tokens::Tokens;
 use crate::machine::{Active, IdempotencyKey, Machine, Position, Proposal, Replicated, Timestamp};
@@ -35,6 +36,8 @@ pub(super) trait AnyState: Any + Send + Sync {
     fn active(&self) -> Active;
     fn upgrade_obstacle(&self) -> Option<&'static str>;
     fn tokens(&self) -> &Tokens;
+    fn evidence(&self) -> &EvidenceList;
+    fn fingerprint(&self) -> Result<StateFingerprint, StateFlaw>;
     fn is_retry(&self, proposal: &Proposal) -> bool;
     fn earlier_attempt(
         &self,
@@ -117,6 +120,14 @@ impl<M: Machine> AnyState for Replicated<M> {
 
     fn tokens(&self) -> &Tokens {
         self.tokens()
+    }
+
+    fn evidence(&self) -> &EvidenceList {
+        self.evidence()
+    }
+
+    fn fingerprint(&self) -> Result<StateFingerprint, StateFlaw> {
+        self.fingerprint()
     }
 
     fn is_retry(&self, proposal: &Proposal) -> bool {

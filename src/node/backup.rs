@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
+use super::any_state::AnyImage;
 use super::error::{BackupError, ReadError};
 use super::member::Member;
 use super::read::Consistency;
@@ -52,14 +53,7 @@ impl<E: Env> Member<E> {
         if let Some(flaw @ StateFlaw::Clone { .. }) = &self.log.health().faults().flaw {
             return Err(BackupError::Failed(flaw.to_string()));
         }
-        let members = image.membership().membership();
-        let header = Header {
-            cluster: self.identity.cluster,
-            last: image.applied().ok_or(ReadError::Starting)?,
-            members: members.clone(),
-            safeguards: (image.state().active().version.format >= Version::FORMAT_SECURED)
-                .then(|| self.setup.protection.in_force(image.state().tokens().checks())),
-        };
+        let header = self.backup_header(&*image).ok_or(ReadError::Starting)?;
         // Only reading the state back shows whether a known flaw has gone.
         let may_stream = may_stream && self.log.health().faults().flaw.is_none();
         let encode = image.state().backup(header, may_stream);
@@ -75,6 +69,17 @@ impl<E: Env> Member<E> {
                 Download::Whole(Bytes::from_owner(Held { bytes, _permit: permit }))
             }
             Prepared::Streamed(len, write) => Download::Streamed(len, self.stream(write, permit)),
+        })
+    }
+
+    /// `None` before the first entry.
+    pub(super) fn backup_header(&self, image: &AnyImage<E>) -> Option<Header> {
+        Some(Header {
+            cluster: self.identity.cluster,
+            last: image.applied()?,
+            members: image.membership().membership().clone(),
+            safeguards: (image.state().active().version.format >= Version::FORMAT_SECURED)
+                .then(|| self.setup.protection.in_force(image.state().tokens().checks())),
         })
     }
 

@@ -57,9 +57,9 @@ pub enum RunError {
     /// [`ensemble`](super::NodeOptions::ensemble) belongs to another cluster.
     #[error(
         "this data directory belongs to cluster {own}, which this node founded and is alone in, \
-         and {addr} belongs to cluster {other}. To join cluster {other}, start with an empty \
-         directory; the state in this directory is not taken over. To keep cluster {own}, leave \
-         -e out"
+         and {addr} belongs to cluster {other}. To join cluster {other}, move this directory away, \
+         and start again; the state in this directory is not taken over. To keep cluster {own}, \
+         leave -e out"
     )]
     OtherCluster {
         /// This node's cluster.

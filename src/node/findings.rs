@@ -12,6 +12,16 @@ pub(super) struct Findings<I> {
     warnings: BTreeSet<&'static str>,
     /// A difference from another node, which no majority has decided.
     pub(super) dispute: Option<String>,
+    /// Whether the last comparison has shown a difference between this node and another one.
+    pub(super) has_difference: bool,
+    /// The last index at which a majority is known to have had this node's state.
+    pub(super) agreed: Option<u64>,
+    /// The last index at which this node has served as the leader. `u64::MAX` while it does.
+    pub(super) led: Option<u64>,
+    /// The index of the state that this process has saved last.
+    pub(super) saved: Option<u64>,
+    /// The number of its saves.
+    pub(super) saves: usize,
     /// The members that do not serve.
     pub(super) faulty: BTreeSet<NodeId>,
     /// The last failure of each function of the service, and its time.
@@ -23,7 +33,19 @@ pub(super) struct Findings<I> {
 impl<I> Default for Findings<I> {
     fn default() -> Self {
         let (warnings, faulty, incidents) = Default::default();
-        Self { examined: 0, warnings, dispute: None, faulty, incidents, stuck_effect: None }
+        Self {
+            examined: 0,
+            warnings,
+            dispute: None,
+            has_difference: false,
+            agreed: None,
+            led: None,
+            saved: None,
+            saves: 0,
+            faulty,
+            incidents,
+            stuck_effect: None,
+        }
     }
 }
 

@@ -15,7 +15,7 @@ use super::any_state::{AnyImages, AnyState};
 use super::options::NodeOptions;
 use crate::codec::DecodeError;
 use crate::env::{Env, catch_bug, rt};
-use crate::machine::command::Instruction;
+use crate::machine::command::{Instruction, Label};
 use crate::machine::{
     COMMAND_BYTES_MAX, Floor, Machine, Proposal, Replicated, Timestamp, Versions,
 };
@@ -100,7 +100,8 @@ impl<E: Env, M: Machine> MachineType<E> for TypeOf<M> {
                 Instruction::Command(_)
                 | Instruction::Attributed(..)
                 | Instruction::Extension(_)
-                | Instruction::Tokens(_),
+                | Instruction::Tokens(_)
+                | Instruction::Library(Label::Evidence(_)),
             ) => Ok(()),
             Ok(Instruction::Tick | Instruction::Library(_)) => Err("it is no command".to_owned()),
             Err(error) => Err(error.to_string()),

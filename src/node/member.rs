@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use uuid::Uuid;
 
 use super::any_state::{AnyImage, AnyImages};
@@ -107,6 +107,10 @@ pub(super) struct TaskState<E: Env> {
     pub(super) ledger: Mutex<Ledger>,
     pub(super) gathering: Gathering,
     pub(super) findings: Mutex<Findings<rt::Instant<E>>>,
+    /// Whether this process has compared its state with the other members: see `guards::starting`.
+    pub(super) is_compared: watch::Sender<bool>,
+    /// Signals each comparison that shows a difference: see `guards::saving`.
+    pub(super) difference: Notify,
     /// The start of the last linearizable read that confirmed the credentials: see `warrant`.
     pub(super) confirmed: Mutex<Option<rt::Instant<E>>>,
     /// The number of leaderships that this process has seen after its first one.
@@ -148,6 +152,8 @@ impl<E: Env> Default for TaskState<E> {
             started: rt::now::<E>(),
             gathering: Gathering::default(),
             findings: Mutex::default(),
+            is_compared: watch::Sender::new(false),
+            difference: Notify::new(),
             ledger: Mutex::default(),
             confirmed: Mutex::default(),
             leaders_seen: AtomicU64::default(),

@@ -69,6 +69,9 @@ impl<E: Env, M: Machine> Node<E, M> {
         }
         self.add_process(&mut to);
         Member::add_machine_metrics(self.member(), &mut to);
+        let help =
+            "Reports of a loss or of a leader that differed, which no operator has dismissed";
+        to.gauge("yakt_witnesses", help, self.member().map_or(0, |it| it.open_evidence().len()));
         let sources = self.parts.sources.lock().clone();
         let state = if self.withholds() { &*empty } else { state };
         for source in sources {

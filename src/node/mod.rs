@@ -35,6 +35,7 @@
 //! | `versions/`, `outlook` | the versions of the members, and upgrades |
 //! | `snapshot`, `backup` | copies of the state |
 //! | `guards/`, `findings` | bugs in the machine: unreadable states, differences between nodes, panics |
+//! | `evidence` | members report a loss or a leader that differed, and operators dismiss that |
 //! | `companion` | files that a service keeps beside the state |
 //! | `protection/`, `safeguards` | which ports may be open, and what the cluster remembers of its security |
 //! | `tokens`, `warrant` | the tokens of HTTP clients, and the right to make a change |
@@ -61,6 +62,7 @@ mod companion;
 mod drain;
 mod elections;
 mod error;
+mod evidence;
 mod findings;
 mod gathering;
 mod guards;
@@ -108,6 +110,8 @@ pub(crate) use error::SkipError;
 pub use error::{
     BackupError, MemberError, ProposeError, ReadError, RunError, SnapshotError, UpgradeError,
 };
+#[cfg(feature = "http")]
+pub(crate) use evidence::DismissError;
 pub(crate) use machine_type::AnyMachine;
 use machine_type::TypeOf;
 use member::{AnyImageRef, AppliedStateRef, Member};

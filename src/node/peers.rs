@@ -45,7 +45,7 @@ impl<E: Env> Member<E> {
             let mut pause = ROUND_PAUSE;
             if self.is_guarded() {
                 let reports = Box::pin(self.reports(&answering, PROBE_LIMIT)).await;
-                Box::pin(self.compare_results(&reports)).await;
+                Box::pin(self.compare_results(&reports, false)).await;
                 pause = Box::pin(self.follow_upgrade(&reports)).await.unwrap_or(pause);
             }
             rt::timeout::<E, _>(pause, self.members_change(&members)).await;

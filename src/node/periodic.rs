@@ -77,7 +77,12 @@ impl<E: Env> Member<E> {
                 self.shared.leaders_seen.fetch_add(1, Ordering::Relaxed);
             }
             if leadership.is_some() && leadership != compared {
-                let read = rt::timeout::<E, _>(self.stretch(PERIODIC_PAUSE), self.barrier()).await;
+                // The first read may make this node apply entries that the leader has never seen.
+                let twice = async {
+                    self.barrier().await?;
+                    self.barrier().await
+                };
+                let read = rt::timeout::<E, _>(self.stretch(PERIODIC_PAUSE), twice).await;
                 compared = read.flatten().and(leadership);
             }
         }

@@ -47,6 +47,7 @@ impl<E: Env, M: Machine> Node<E, M> {
             problems.extend(member.floor_problem());
             problems.extend(member.full_quota());
             problems.extend(member.machine_problems());
+            problems.extend(member.evidence_problems());
             problems.extend(member.slow_disk());
             problems.extend(member.wrong_clocks());
             problems.extend(member.rivals.problem());
@@ -66,6 +67,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = self.parts.setup.warnings();
         warnings.extend(self.member().and_then(Member::upgrade_warning));
+        warnings.extend(self.member().and_then(Member::saved_warning));
         warnings.extend(self.security_warnings());
         warnings
     }

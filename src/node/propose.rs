@@ -298,6 +298,9 @@ impl<E: Env> Member<E> {
         if is_command && (self.withholds() || self.missing_floor().is_some()) {
             return AttemptResult::NotTaken;
         }
+        if command.as_deref().is_some_and(|it| !self.is_compared() || self.is_early_evidence(it)) {
+            return AttemptResult::NotTaken;
+        }
         if is_command && let Err(error) = self.check_log_room() {
             return AttemptResult::Refused(error);
         }

@@ -32,6 +32,7 @@ impl<E: Env> Member<E> {
         limit: Duration,
     ) -> Result<AnyImageRef<E>, ReadError> {
         if consistency == Consistency::Stale {
+            self.until_stale_reads(limit).await?;
             return Ok(self.image());
         }
         let read = async {
@@ -54,6 +55,7 @@ impl<E: Env> Member<E> {
         agree: &(dyn Fn(Timestamp, Timestamp) -> bool + Sync),
     ) -> Result<AnyImageRef<E>, ReadError> {
         if consistency == Consistency::Stale {
+            self.until_stale_reads(limit).await?;
             let image = self.image();
             let ahead = earlier.saturating_since(image.state().last_stamp());
             if ahead.is_zero() || ahead > OVERTAKEN_MAX {
@@ -92,6 +94,7 @@ impl<E: Env> Member<E> {
     /// The barrier of a caller's read. A new cluster has the oldest version until its first
     /// command, and no caller should act on that version.
     async fn read_barrier(&self) -> Option<(ReadIndex, AnyImageRef<E>)> {
+        self.until_compared().await;
         if self.has_no_command() && !Box::pin(self.begin_at_newest()).await {
             return None;
         }

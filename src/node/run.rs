@@ -102,6 +102,9 @@ impl<E: Env> Member<E> {
             // shutdown timed out, mark the directory anyway.
             self.condemn_directory().await;
         }
+        if breach.as_ref().is_some_and(Breach::shows_loss) {
+            Box::pin(self.report_loss()).await;
+        }
         let result = self.incompatible.get().map_or(result, |reason| Err(reason.clone().into()));
         let result = breach.map_or(result, |breach| Err(RunError::Breach(breach)));
         serving.await;
@@ -189,6 +192,7 @@ impl<E: Env> Member<E> {
             Request::Member { node, directory } => self.answer_membership(node, directory).await,
             Request::Service(request) => self.answer_for_service(request).await,
             Request::MachineReport => self.answer_report(),
+            Request::Effect { applied, id } => Box::pin(self.answer_effect(applied, id)).await,
             Request::Instance => Response::Instance(self.setup.instance),
             Request::Copied { addr } => {
                 self.note_copy(&addr);
@@ -245,8 +249,14 @@ impl<E: Env> Member<E> {
             }
         });
         let machine = Box::pin(async {
-            let (snapshots, states) =
-                (Box::pin(self.take_due_snapshots()), Box::pin(self.examine_states()));
+            let states = Box::pin(async {
+                let (start, saves) =
+                    (Box::pin(self.compare_at_start()), Box::pin(self.save_differing_states()));
+                match E::Runtime::select3(start, saves, Box::pin(self.examine_states())).await {
+                    Select3::First(never) | Select3::Second(never) | Select3::Third(never) => never,
+                }
+            });
+            let snapshots = Box::pin(self.take_due_snapshots());
             let (sizes, faults) =
                 (Box::pin(self.measure_growth()), Box::pin(self.contain_faults()));
             match E::Runtime::select4(snapshots, states, sizes, faults).await {

@@ -11,7 +11,9 @@
 
 use std::sync::Arc;
 
-use super::member::Member;
+use bytes::Bytes;
+
+use super::member::{AnyImageRef, Member};
 use super::protection::{Posture, Protection, SignIn};
 use super::timing::REQUEST_DEADLINE;
 use super::{Node, ProposeError};
@@ -37,12 +39,22 @@ impl<E: Env> Member<E> {
         change: &TokenChange,
         deadline: rt::Instant<E>,
     ) -> Result<Tokens, ProposeError> {
+        let image = self.change_library_state(encode_tokens(change), deadline).await?;
+        Ok(image.state().tokens().clone())
+    }
+
+    /// Proposes a `command` of the library that can be repeated. Returns the state afterwards.
+    pub(super) async fn change_library_state(
+        &self,
+        command: Bytes,
+        deadline: rt::Instant<E>,
+    ) -> Result<AnyImageRef<E>, ProposeError> {
         // A key allows retries. The state does not remember it, because the change can be repeated.
         let key = IdempotencyKey::new("token".to_owned(), 0).ok();
-        let stamp = self.submit(Some(encode_tokens(change)), key, deadline).await?.stamp;
+        let stamp = self.submit(Some(command), key, deadline).await?.stamp;
         let applied = self.wait_for(|image| image.state().last_stamp() >= stamp);
         let image = rt::timeout::<E, _>(deadline - rt::now::<E>().min(deadline), applied).await;
-        Ok(image.flatten().ok_or(ProposeError::Unknown)?.state().tokens().clone())
+        image.flatten().ok_or(ProposeError::Unknown)
     }
 
     /// Whether the log lacks a fact that only the directory has.

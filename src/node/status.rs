@@ -323,7 +323,8 @@ impl<E: Env> Member<E> {
         let member = metrics.membership_config.membership().get_node(&self.id()).is_some();
         let known = metrics.cluster_committed.max(metrics.local_committed);
         let applied = self.images.borrow().applied();
-        let up_to_date = applied.is_some() && applied >= known && !self.withholds();
+        let up_to_date =
+            applied.is_some() && applied >= known && self.is_compared() && !self.withholds();
         !self.setup.is_stopping() && member && self.live_leader(&metrics).is_some() && up_to_date
     }
 

@@ -4,6 +4,8 @@
 //! are replicated, so all nodes find the same checkpoints without a message. A node hashes its
 //! outputs between any two. It hashes a large state only at every 2nd, 4th or 8th checkpoint, and so
 //! on. Nodes whose states differ in size therefore still have checkpoints in common.
+//!
+//! A starting node also requests a comparison of the states, with a marked tick.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,6 +20,9 @@ const PERIOD: Duration = Duration::from_secs(10);
 
 /// A state of this many bytes is examined in every period, which takes about 1 % of a processor.
 pub(crate) const PERIOD_BYTES: u64 = 4 << 20;
+
+/// A larger state is not examined on request, because a starting node would wait too long.
+pub(crate) const REQUESTED_BYTES_MAX: u64 = 4 * PERIOD_BYTES;
 
 /// Numbers of remembered checkpoints.
 const OUTPUTS_MAX: usize = 64;
@@ -90,7 +95,10 @@ impl Checkpoints {
     /// Whether both nodes know their outputs back to `since`, or as far as retries can reach.
     fn shares_outputs(&self, other: &Self, since: u64) -> bool {
         let common = || self.outputs.keys().filter(|index| other.outputs.contains_key(index));
-        common().any(|index| *index == since) || common().count() as u64 >= REMEMBERED_CHECKPOINTS
+        // A requested comparison lies between two checkpoints.
+        let first = self.outputs.range(..=since).next_back().map(|(index, _)| index);
+        common().any(|index| Some(index) == first)
+            || common().count() as u64 >= REMEMBERED_CHECKPOINTS
     }
 
     /// The last checkpoint with the states of both nodes, and whether even their order is equal.
@@ -138,6 +146,20 @@ impl Comparison<'_> {
         })
     }
 
+    /// The last index at which a majority has the state of `own`, and no conflict with it.
+    pub(crate) fn agreed(&self, own: &Checkpoints) -> Option<u64> {
+        own.states.keys().rev().copied().find(|index| {
+            self.is_majority(|it| it.states.contains_key(index) && own.conflict(it).is_none())
+        })
+    }
+
+    /// The first conflict with a member that serves, unless a majority agrees with `own`.
+    pub(crate) fn contradicted(&self, own: &Checkpoints) -> Option<u64> {
+        let serving = self.members.values().filter(|(_, differs)| !differs);
+        let first = serving.filter_map(|(other, _)| own.conflict(other)).min()?;
+        (self.agreed(own) < Some(first)).then_some(first)
+    }
+
     fn is_majority(&self, agrees: impl Fn(&Checkpoints) -> bool) -> bool {
         let counts = |voter: &&NodeId| self.members.get(voter).is_some_and(|(it, _)| agrees(it));
         !self.voters.is_empty()
@@ -181,6 +203,22 @@ mod tests {
         assert_eq!(verdicts(3, &["baa", "aba", "aab"]), "---");
         assert_eq!(verdicts(5, &["b", "a", "a"]), "---");
         assert_eq!(verdicts(1, &["b", "a", "a"]), "vxx");
+    }
+
+    #[test]
+    fn a_node_without_a_majority_is_contradicted_only_by_a_member_that_serves() {
+        let [right, wrong] = [1, 2].map(|values| {
+            let mut known = Checkpoints::default();
+            known.add_state(7, StateFingerprint { values, order: 0 });
+            known
+        });
+        let verdict = |others: &[(&Checkpoints, bool)]| {
+            let members = (1..).zip([(&right, false)].iter().chain(others).copied()).collect();
+            Comparison { members, voters: &[[1, 2, 3].into()] }.contradicted(&right)
+        };
+        assert_eq!(verdict(&[(&wrong, false)]), Some(7));
+        assert_eq!(verdict(&[(&wrong, true)]), None);
+        assert_eq!(verdict(&[(&wrong, false), (&right, false)]), None);
     }
 
     #[test]

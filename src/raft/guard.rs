@@ -4,7 +4,8 @@
 //! condition fails if an operator restores an older copy of a directory, or if a virtual machine is
 //! rolled back. It also fails if the last log record is corrupted and looks like a torn write. Raft
 //! does not handle these cases, and openraft panics in some of them. The guard detects the
-//! contradictions below. The node then stops, with an error that says how to recover.
+//! contradictions below. The node then stops, and reports a loss to the cluster: see `evidence` in
+//! [`crate::node`].
 //!
 //! # Detected contradictions
 //!
@@ -12,6 +13,9 @@
 //!   `check_snapshot` detect this.
 //! - A leader's entry differs from an entry that this node knows to be committed.
 //!   [`Guard::check_append`] detects this.
+//! - A leader's entry has the id of an entry in this log, but another command. One node has then led
+//!   a term twice. [`Guard::check_append`] detects this. Raft compares only ids, so a leader sends
+//!   one command again before it relies on a follower's log: see `network::peer`.
 //! - The last entry in a snapshot contradicts an entry that this node knows to be committed.
 //!   [`Guard::check_snapshot`] detects this in the snapshot's first message.
 //! - The state in a snapshot does not descend from this node's state: the two come from
@@ -32,7 +36,7 @@
 //! - The node may also have lost its latest vote. It could then vote a second time in the same
 //!   term.
 //!
-//! The remedy is therefore always to remove the node and to let it join with an empty directory. A
+//! The remedy is therefore always to remove the node and to let it join with another directory. A
 //! new directory has a new identity (KIP-853), and votes only after it has caught up.
 //!
 //! # Limits
@@ -40,9 +44,8 @@
 //! - The log does not contain the ids of purged entries. The guard therefore accepts a different
 //!   entry at a purged index, if its term is not later than that of the last committed entry. A
 //!   later linearizable read or `/readyz` detects the difference if the states differ.
-//! - After a majority is restored, one node may lead the same term twice. A follower can then hold
-//!   entries of both leaderships. If its first and last command of that term equal the leader's,
-//!   only the comparison at a later checkpoint detects a difference of their machines.
+//! - The commands of purged entries cannot be compared either. The two leaderships of a term begin
+//!   with different commands, so the same read detects the difference.
 //! - The commit point reaches the disk with the next log record, or when the node shuts down. After
 //!   a crash, a node may therefore not know that its last entries were committed. It restarts
 //!   without applying them, and a majority that was restored from a backup may replace them. The
@@ -58,7 +61,7 @@ use openraft::raft::AppendEntriesRequest;
 
 pub(crate) use super::breach::{Breach, Breaches};
 use super::log::LogStore;
-use super::types::{Ballot, EntryId, SnapshotMeta, TermIndex, TypeConfig};
+use super::types::{Ballot, EntryId, LogEntry, SnapshotMeta, TermIndex, TypeConfig, proposal_of};
 use crate::env::Env;
 
 /// Checks the messages of leaders before Raft receives them. Clones share one log.
@@ -87,6 +90,10 @@ impl<E: Env> Guard<E> {
         request: &AppendEntriesRequest<TypeConfig<E>>,
         acknowledged: Option<EntryId>,
     ) -> io::Result<()> {
+        // The appends behind a refused one are already under way, and may agree in their ids.
+        if let Some(breach) = self.breaches.first() {
+            return Err(io::Error::other(breach));
+        }
         if self.is_deposed(&request.vote) {
             return Ok(());
         }
@@ -96,6 +103,7 @@ impl<E: Env> Guard<E> {
         {
             return self.refuse(Breach::Lost { acknowledged: TermIndex::of(acknowledged) });
         }
+        self.check_contents(&request.entries)?;
         let Some(committed) = self.log.committed() else { return Ok(()) };
         let sent = request.prev_log_id.into_iter().chain(request.entries.iter().map(|e| e.log_id));
         for theirs in sent.take_while(|id| id.index <= committed.index) {
@@ -149,6 +157,22 @@ impl<E: Env> Guard<E> {
     /// The disk's error.
     pub async fn flush_log(&self) -> io::Result<()> {
         self.log.writer().flush().await
+    }
+
+    /// Checks that `entries` have the commands of this log's entries with the same ids.
+    fn check_contents(&self, entries: &[LogEntry]) -> io::Result<()> {
+        let purged = self.log.purged();
+        for theirs in entries.iter().filter(|it| purged.is_none_or(|id| id.index < it.log_id.index))
+        {
+            if self.log.id_at(theirs.log_id.index)? != Some(theirs.log_id) {
+                break;
+            }
+            let ours = self.log.entry_at(theirs.log_id.index)?;
+            if ours.is_some_and(|ours| proposal_of(&ours) != proposal_of(theirs)) {
+                return self.refuse(Breach::Content { entry: TermIndex::of(theirs.log_id) });
+            }
+        }
+        Ok(())
     }
 
     /// Checks that this node followed no other leader in the term of `vote`.

@@ -51,8 +51,8 @@ impl fmt::Display for Halt {
             ),
             HaltCause::MissedSkip => write!(
                 f,
-                "this node has applied entry {index}, which the cluster has skipped; remove the node, \
-                 and let it join with an empty directory"
+                "this node has applied entry {index}, which the cluster has skipped; keep its \
+                 directory, which has the entry's result, and replace the node"
             ),
         }
     }
@@ -76,9 +76,10 @@ impl Faults {
     pub(crate) fn problems(&self) -> Vec<String> {
         let differs = self.differs.map(|index| {
             format!(
-                "the state or an output differs from a majority's at index {index}, so this node does \
-                 not serve. The majority may be wrong: keep the directories of both sides, and \
-                 compare them with `{PROGRAM} inspect --state`"
+                "the state or an output differs from a majority's at index {index}, or had no \
+                 majority at this node's start, so this node does not serve. The majority may be \
+                 wrong: keep the directories of both sides, and compare them with `{PROGRAM} \
+                 inspect --state`"
             )
         });
         let flaw = self.flaw.as_ref().map(|flaw| {
@@ -115,7 +116,9 @@ pub(crate) struct MachineHealth {
     pub(crate) waiting: Mutex<Option<Examination>>,
     /// Whether an examination waits or runs. Each holds a copy of the state.
     pub(crate) is_examining: AtomicBool,
-    /// Signals a waiting examination, or a new value of `changed`.
+    /// Signals a new value of `waiting`.
+    pub(crate) examination_waits: Notify,
+    /// Signals a new value of `changed`.
     pub(crate) work: Notify,
     /// The last index at which this process has called the machine.
     pub(crate) changed: AtomicU64,

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use redb::{Database, StorageBackend};
 use uuid::Uuid;
 
+use super::backup::{self, Header};
 use super::database::{
     self, CLAIMED_NAME, FILE_NAME, Identity, Origin, Safeguards, catch_panic, open_database,
 };
@@ -28,6 +29,17 @@ use super::types::{
 use crate::env::Env;
 use crate::machine::command::Label;
 use crate::machine::{Proposal, Timestamp};
+
+/// The files in which a node saves its state while the members differ. It writes them in turn, so a
+/// crash leaves one whole. Each is a backup.
+pub(crate) const SAVED_NAMES: [&str; 2] = ["yakt.saved.0", "yakt.saved.1"];
+
+/// The content of one of the [`SAVED_NAMES`].
+pub(crate) struct SavedState {
+    pub(crate) name: &'static str,
+    pub(crate) header: Header,
+    pub(crate) state: Bytes,
+}
 
 /// The data of a stopped node.
 pub(crate) struct Contents {
@@ -102,6 +114,36 @@ impl<E: Env> Directory<E> {
         check_no_gap(log.snapshot, log.purged)?;
         let (origin, safeguards) = (Origin::read(&database)?, Safeguards::read(&database)?);
         Ok(Some(Contents { identity, origin, safeguards, is_condemned, snapshot, log, results }))
+    }
+
+    /// The newest whole saved state that the log of `contents` continues.
+    pub(crate) fn saved_state(&self, contents: &Contents) -> io::Result<Option<SavedState>> {
+        let mut newest: Option<SavedState> = None;
+        for name in SAVED_NAMES {
+            let bytes = bytes_of(self.env.open_existing_disk(&self.path, name)?.as_ref())?;
+            // The file is missing, or a crash has torn it.
+            let Ok((header, state)) = backup::decode(&bytes.into()) else { continue };
+            if header.cluster == contents.identity.cluster
+                && contents.entries().iter().any(|entry| entry.log_id == header.last)
+                && newest.as_ref().is_none_or(|other| other.header.last < header.last)
+            {
+                newest = Some(SavedState { name, header, state });
+            }
+        }
+        Ok(newest)
+    }
+
+    /// Makes `saved` the snapshot, and drops the entries in it. A joining node would replay them to
+    /// another state.
+    pub(crate) fn adopt(&self, saved: &SavedState) -> Result<(), OpenError> {
+        let (disk, mark) = (self.open(FILE_NAME)?, MemoryFile::from(vec![0]));
+        let (database, _, secret) = catch_panic(|| open_database(disk, &mark, 0))??;
+        let last_log_id = Some(saved.header.last);
+        let last_membership = Membership::new(last_log_id, saved.header.members.clone());
+        let meta = SnapshotMeta { last_log_id, last_membership };
+        database::write_snapshot(&database, meta, &saved.state)?;
+        let this = self.clone();
+        Ok(StoppedLog::open(move |name| this.open(name), secret)?.purge(saved.header.last)?)
     }
 
     fn copy(&self, name: &str) -> io::Result<MemoryFile> {
@@ -221,8 +263,12 @@ fn alone(at: EntryId, fresh: Fresh) -> io::Result<Membership> {
 }
 
 fn copy_of(disk: Option<&impl StorageBackend>) -> io::Result<MemoryFile> {
-    let Some(disk) = disk else { return Ok(MemoryFile::default()) };
+    bytes_of(disk).map(MemoryFile::from)
+}
+
+fn bytes_of(disk: Option<&impl StorageBackend>) -> io::Result<Vec<u8>> {
+    let Some(disk) = disk else { return Ok(Vec::new()) };
     let mut bytes = vec![0; usize::try_from(disk.len()?).map_err(io::Error::other)?];
     disk.read(0, &mut bytes)?;
-    Ok(bytes.into())
+    Ok(bytes)
 }

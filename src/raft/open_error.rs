@@ -4,7 +4,7 @@ use std::io;
 
 use serde::de::DeserializeOwned;
 
-use super::breach::REMEDY;
+use super::breach::REPLACE;
 use super::types::NodeId;
 use crate::codec::{self, DecodeError, Version};
 use crate::machine::predecessor;
@@ -34,7 +34,7 @@ pub enum OpenError {
     /// [`Breach::Lost`](super::breach::Breach::Lost). That run marked the directory, because only
     /// the leader that received the acknowledgements can detect the loss.
     #[error(
-        "this directory lacks entries that the node had acknowledged, as an earlier run found. {REMEDY}. \
+        "this directory lacks entries that the node had acknowledged, as an earlier run found. {REPLACE}. \
          To use the directory nevertheless, delete its file yakt.claimed"
     )]
     Condemned,

@@ -68,6 +68,14 @@ impl StoredResults {
         self.applied = self.applied.min(from.saturating_sub(1));
     }
 
+    /// The results that a replay from the state at `index` must repeat.
+    pub(crate) fn since(&self, index: u64) -> Self {
+        let mut rest = self.clone();
+        rest.effects.retain(|(at, _)| *at > index);
+        rest.state.take_if(|(at, _)| *at < index);
+        rest
+    }
+
     /// The index of the last result that is still to be compared, or 0.
     pub(crate) fn last(&self) -> u64 {
         self.effects.back().map_or(0, |it| it.0).max(self.state.map_or(0, |it| it.0))

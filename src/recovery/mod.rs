@@ -7,7 +7,7 @@
 //! | found a cluster from it | [`Backup::restore`] |
 //! | verify the directory of a stopped node | [`Survivor::read`] |
 //! | try a new program on it | [`Survivor::try_program`] |
-//! | continue after a majority is lost | [`Survivor::recover`] |
+//! | continue after a majority is lost | [`Survivor::prepare_recovery`], then [`Survivor::recover`] |
 //!
 //! A restore and a recovery each leave a directory whose node is the only voter of a *new* cluster.
 //! Start that node as usual, and let others join with empty directories. The cluster has a new id,

@@ -8,11 +8,11 @@ use super::{RecoveryError, blocking, fresh, origin};
 use crate::env::Env;
 use crate::machine::command::Label;
 use crate::machine::{Active, Machine, Replicated, Timestamp, Version, predecessor};
-use crate::raft::offline::{Contents, Directory};
+use crate::raft::offline::{Contents, Directory, SavedState};
 use crate::raft::results::StoredResults;
 use crate::raft::state_machine::Replay;
 use crate::raft::storage::Safeguards;
-use crate::raft::{EntryId, Incompatible, NodeId, Payload, TermIndex};
+use crate::raft::{EntryId, Incompatible, NodeId, OpenError, Payload, TermIndex};
 
 /// The data in the directory of a stopped node, with correct checksums.
 pub struct Survivor {
@@ -21,6 +21,10 @@ pub struct Survivor {
     last: EntryId,
     summary: Summary,
     suspends_tokens: bool,
+    /// The state that the node has saved because the members differed.
+    saved: Option<SavedState>,
+    /// Whether a recovery continues from that state.
+    adopts_saved: bool,
 }
 
 impl fmt::Debug for Survivor {
@@ -42,6 +46,8 @@ impl Survivor {
             let Some((last, contents)) = found else { return Err(RecoveryError::Empty(dir)) };
             Ok(Self {
                 summary: summarize(&contents, last)?,
+                saved: directory.saved_state(&contents).map_err(OpenError::Io)?,
+                adopts_saved: false,
                 dir,
                 contents,
                 last,
@@ -80,6 +86,42 @@ impl Survivor {
     /// Also when `M` panics.
     pub fn state<M: Machine>(&self) -> Result<Replicated<M>, Incompatible> {
         self.replay(u64::MAX, &mut StoredResults::default())
+    }
+
+    /// Like [`state`](Self::state), but the state must repeat the results that the node has stored,
+    /// as at its next start. Call this before [`recover`](Self::recover).
+    ///
+    /// A replay cannot repeat the state of a machine that is not deterministic. So a node saves its
+    /// state when it finds that the members differ, and the recovery then continues from that state.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`state`](Self::state), and [`Incompatible::OtherResult`].
+    pub fn prepare_recovery<M: Machine>(&mut self) -> Result<Replicated<M>, Incompatible> {
+        let saved = self.replay_saved();
+        self.adopts_saved = saved.is_some();
+        match saved.map_or_else(|| self.replay(u64::MAX, &mut self.contents.results.clone()), Ok) {
+            // Another service's machine has other results too, but a better reason.
+            Err(other @ Incompatible::OtherResult { .. }) => match self.state::<M>() {
+                Ok(_) | Err(Incompatible::Panic { .. }) => Err(other),
+                Err(reason) => Err(reason),
+            },
+            state => state,
+        }
+    }
+
+    /// The last state, by a replay from the saved one. `None` unless a stored hash confirms it: the
+    /// node may have saved the state of a program that was rolled back since.
+    fn replay_saved<M: Machine>(&self) -> Option<Replicated<M>> {
+        let SavedState { header, state, .. } = self.saved.as_ref()?;
+        let (index, entries) = (header.last.index, self.contents.entries());
+        let mut stored = self.contents.results.since(index);
+        stored
+            .compare(index, &Replay::<M>::run(Some(state), &[], index, &mut stored.clone()).ok()?)
+            .ok()?;
+        let later = &entries[entries.partition_point(|entry| entry.log_id.index <= index)..];
+        let last = Replay::run(Some(state), later, u64::MAX, &mut stored).ok();
+        last.filter(|_| stored.compared.state.is_some())
     }
 
     pub(super) fn replay<M: Machine>(
@@ -132,6 +174,9 @@ impl Survivor {
             // The caller may have waited for a confirmation.
             let now = directory.read()?.filter(|now| now.last() == Some(self.last));
             let Some(now) = now else { return Err(RecoveryError::Changed(self.dir)) };
+            if let Some(saved) = self.saved.as_ref().filter(|_| self.adopts_saved) {
+                directory.adopt(saved)?;
+            }
             let origin = origin(fresh, &self.summary, now.origin.clone().unwrap_or_default());
             Ok(directory.recover(&now, self.last, fresh, &origin)?)
         })
@@ -146,6 +191,11 @@ impl Survivor {
         &self.contents.log.entries
     }
 
+    /// The file in which the node has saved its state, and the last index in that state.
+    pub(crate) fn saved_state(&self) -> Option<(PathBuf, u64)> {
+        self.saved.as_ref().map(|saved| (self.dir.join(saved.name), saved.header.last.index))
+    }
+
     /// The first index for [`state_until`](Self::state_until).
     pub(crate) fn earliest(&self) -> u64 {
         self.snapshot().map_or(0, |last| last.index)
@@ -156,6 +206,9 @@ impl Survivor {
         &self,
         until: u64,
     ) -> (Result<Replicated<M>, Incompatible>, Option<u64>) {
+        if let Some(state) = (until >= self.last.index).then(|| self.replay_saved()).flatten() {
+            return (Ok(state), None);
+        }
         match self.replay(until, &mut self.contents.results.clone()) {
             Err(Incompatible::OtherResult { index, .. }) => {
                 (self.replay(until, &mut StoredResults::default()), Some(index))

@@ -63,6 +63,11 @@ impl<A, E: Env> Remote<A, E> {
         self.post("/cluster/skip", &json!({ "index": index }), None).await
     }
 
+    #[cfg(feature = "app")]
+    pub(crate) async fn dismiss_witness(&self, node: NodeId) -> Result<(), ClientError> {
+        self.ask(Request::post(format!("/cluster/nodes/{node}/dismiss")), Bytes::new()).await
+    }
+
     /// The name and the role that the node sees in this client.
     ///
     /// # Errors

@@ -59,6 +59,9 @@ class Prometheus(Case):
         series = self.get(f"query?query={urllib.parse.quote(query)}")["result"]
         return [float(it["value"][1]) for it in series if it["value"][1] != "NaN"]
 
+    def declarations(self, metric):
+        return self.get(f"metadata?metric={metric}")
+
     def cause_traffic(self):
         """A write, a snapshot and a request of Kafka's protocol."""
         site, node = self.site, self.site.nodes[0]
@@ -95,7 +98,9 @@ class Prometheus(Case):
         until("every rule is evaluated", lambda: {rule["health"] for rule in rules()} == {"ok"})
         for rule in rules():
             for name in METRIC.findall(rule["query"]):
-                until(f"{name} of {rule['name']} exists", lambda name=name: self.values(name))
+                # This cluster has no broker, so the nodes only declare the metrics of single brokers.
+                find = self.declarations if name.startswith("yakt_broker_lag") else self.values
+                until(f"{name} of {rule['name']} exists", lambda name=name, find=find: find(name))
         # A misspelt value of a label would silence a rule, too.
         for selector in re.findall(r'\w+\{\w+="[^}]+\}', " ".join(rule["query"] for rule in rules())):
             self.assertTrue(self.values(selector), selector)

@@ -159,6 +159,8 @@ def main() -> None:
     with scratch_cluster(program, True) as cluster:
         kafka_commands.write_divergence(cluster)
     with scratch_cluster(program, True) as cluster:
+        kafka_commands.write_findings(cluster)
+    with scratch_cluster(program, True) as cluster:
         healing.record(cluster, folder / "healing")
     with scratch_cluster(program, True, takeover.FLAGS) as cluster:
         takeover.record(cluster, folder)

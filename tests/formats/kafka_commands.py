@@ -227,13 +227,25 @@ def write_divergence(cluster: Cluster) -> None:
     cluster.kill()
     for node in (1, 2):
         shutil.rmtree(cluster.folder / f"node-{node}")
-    cluster.run("kafka", "import", "--yes", "--data", "node-1", "early")
+    cluster.run("kafka", "import", "--yes", "--data", "node-1", "--lost", "1", "early")
     cluster.start(1, 2)
     wait_for("a divergence", lambda: fetch(offset, 1, 1, epoch) and "diverged_broker" in str(send("/describe_health")))
 
 
+def write_findings(cluster: Cluster) -> None:
+    """Eligible leader replicas begin by themselves. A broker is ahead of the log, and is dismissed."""
+    cluster.start(1, 2)
+    send("/alter_election_rule", {"rule": "kafka"})
+    start_broker(1)
+    change(44, 1, ([(pack("b", BROKER), "", [("min.insync.replicas", NULL, "1")])], False))
+    wait_for("eligible replicas", lambda: "eligible" in str(send("/get_history?action=update_features")))
+    wait_for("a witness", lambda: fetch(next_offset() + 100, 1) and "lost_records" in str(send("/describe_health")))
+    send("/dismiss_broker", {"brokerId": 1})
+
+
 def write_every_command(n):
     """Uses the broker ids from n + 1 on."""
+    change(44, 1, ([(pack("b", BROKER), "", [("min.insync.replicas", NULL, str(n // 10))])], False))
     levels = [("metadata", 33), ("eligible.leader.replicas", 1), ("share", n // 10)]
     change(57, 1, (5000, [(f"{name}.version", pack("hb", level, 1)) for name, level in levels], False))
     write_controllers_and_tokens(n)

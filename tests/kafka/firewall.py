@@ -4,6 +4,7 @@ import os
 import re
 import select
 import socket
+import subprocess
 from contextlib import suppress
 from pathlib import Path
 
@@ -30,6 +31,12 @@ class Gate(Relay):
     def __init__(self, case, port, target_port):
         self.barred = ()
         super().__init__(case, port, target_port)
+
+    def reject(self, processes):
+        """Refuses all new connections, and resets those of `processes`."""
+        self.barred = tuple(processes)
+        self.shutdown()
+        self.server_close()
 
     def finish_request(self, client, address):
         checked = ()
@@ -87,6 +94,21 @@ class FirewallCase(MigrationCase):
         found, output = self.command(*words.split())
         self.assertEqual(found, status, output)
         self.assertRegex(output, re.compile(pattern, re.DOTALL))
+
+    def answer(self, reply, words):
+        """The status and the output of `yakt kafka …` on a terminal, whose user types `reply`."""
+        user, terminal = os.openpty()
+        with open(user, "r+b", buffering=0) as screen:
+            with open(terminal, "r+b", buffering=0) as own:
+                child = subprocess.Popen(self.kafka_command(*words.split()), stdin=own, stdout=own, stderr=own)
+            self.addCleanup(child.kill)
+            screen.write(f"{reply}\n".encode())
+            output = b""
+            # Linux reports the end of a terminal as an error.
+            with suppress(OSError):
+                while data := screen.read(4096):
+                    output += data
+            return child.wait(), output.decode()
 
     def begin(self, *words):
         return Process(self, next(MARKS), self.kafka_command(*words, "--yes")).start()

@@ -48,6 +48,8 @@ class KraftCase(ManualCase):
     session_ms = 15_000
     # With TLS, SASL and ACLs. The brokers keep a plain listener, whose clients are anonymous.
     is_secured = False
+    # The further flags of the first format.
+    format_flags = ()
 
     def controller_addr(self, number):
         return f"127.0.0.1:{self.port + 60 + number}"
@@ -77,7 +79,7 @@ class KraftCase(ManualCase):
         for number in sorted({*voters, *brokers}):
             roles = ",".join(["broker"] * (number in brokers) + ["controller"] * (number in voters))
             flags = ["--initial-controllers", first] * (number in voters and not is_static)
-            KraftServer(self, number, roles).format(*flags)
+            KraftServer(self, number, roles).format(*flags, *self.format_flags)
         self.controllers, self.brokers = ([self.servers[it] for it in ids] for ids in (voters, brokers))
         # A broker that loses the first batch in an early election never learns the voters.
         self.start_servers(*self.controllers)

@@ -1,5 +1,6 @@
 """Elections that may lose messages choose the newest log."""
 
+import re
 import shutil
 import signal
 import time
@@ -68,7 +69,7 @@ class Elections(Brokers):
         third.start().wait()
         first.wait()
 
-        logs = "broker 1 has epoch 0, offset 21; broker 3 has epoch 1, offset 11"
+        logs = "broker 3 has epoch 1, offset 11; broker 1 has epoch 0, offset 21"
         self.assertIn(logs, self.yakt("partitions", "elect", "command", "--unclean", "--dry-run"))
         self.assertIsNone(self.leader_of("command"))
         self.yakt("partitions", "elect", "command", "--unclean", "--yes")
@@ -215,8 +216,13 @@ class LeftOutBroker(Brokers):
     def rescue(self, *words):
         self.nodes[1].kill()
         shutil.rmtree(self.folder / "node-1")
-        run(self.import_command("node-1", *words))
-        self.start_node(1)
+        command = self.import_command("node-1", *words)
+        # This operator names each broker without a copy as lost.
+        said = run(command, check=False)
+        if lost := re.search(r"add --lost (\S+)", said):
+            said = run([*command, "--lost", lost[1]])
+        self.assertIn("imported", said)
+        self.start_node(1, session_ms=self.session_ms)
         self.wait_for_controllers([1])
 
     def import_command(self, target, *words):

@@ -99,7 +99,7 @@ class Folders(KraftCase):
         stale = shutil.copytree(self.servers[0].directory, self.folder / "stale")
         self.create_in_kafka("late", self.brokers)
         self.brokers[0].send("late")
-        self.rescue(stale)
+        self.rescue(stale, "--lost", "5,6")
         self.nodes[1].wait_for("yakt kafka import")
         self.traffic.advance()
         self.rescue(stale, *self.copies)
@@ -117,6 +117,8 @@ class Folders(KraftCase):
         self.begin("3.9.2", is_static=True)
         lost = self.servers[0]
         lost.kill()
+        with self.assertRaisesRegex(AssertionError, "lack the copy of broker 6"):
+            self.export("export", [0, 1, 2], "--from", self.copies[0])
         controllers = self.export("export", [0, 1, 2], "--from", *self.copies)
         self.assert_same_metadata(lost.directory, controllers[0].directory)
         self.start_servers(*controllers)
@@ -133,7 +135,7 @@ class Folders(KraftCase):
         self.rescue(*self.copies)
         self.assert_controlled("rescued")
         self.nodes[1].kill()
-        self.start_servers(*self.export("export", [0], "--from", self.folder / "node-1"))
+        self.start_servers(*self.export("export", [0], "--from", self.folder / "node-1", *self.copies))
         self.assert_controlled("exported")
         self.finish()
 

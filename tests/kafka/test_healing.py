@@ -1,13 +1,18 @@
-"""Jobs and healing fill no disk of a real broker, and lose no message."""
+"""Jobs, healing and manual moves fill no disk of a real broker, and lose no message."""
 
+import json
 import os
 import subprocess
 import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from harness import Broker, Toolbox, Traffic, slow, until
+from harness import Broker, Toolbox, Traffic, run, slow, until
+from migration import MigrationCase
 from operations import SETTINGS, OperationsCase
+
+from kraft import KraftServer
 
 MB = 1_000_000
 DISK = 100 * MB
@@ -19,14 +24,18 @@ small_disks = unittest.skipIf(
 )
 
 
-class SmallBroker(Broker):
-    """Its log directory is a small file system in memory, which ends with its process."""
+def shrink(server, directory):
+    """Makes a log directory a small file system in memory, which ends with the server's process."""
+    seed = server.file.with_suffix(".meta")
+    (directory / "meta.properties").rename(seed)
+    mount = f'mount -t tmpfs -o size={DISK} none "{directory}" && cp "{seed}" "{directory}/meta.properties"'
+    server.prefix = [*NAMESPACE, "sh", "-c", mount + ' && exec "$@"', "sh"]
 
+
+class SmallBroker(Broker):
     def start(self):
-        directory, seed = self.directories[0], self.file.with_suffix(".meta")
-        (directory / "meta.properties").rename(seed)
-        mount = f'mount -t tmpfs -o size={DISK} none "{directory}" && cp "{seed}" "{directory}/meta.properties"'
-        self.prefix = [*NAMESPACE, "sh", "-c", mount + ' && exec "$@"', "sh"]
+        directory = self.directories[0]
+        shrink(self, directory)
         super().start()
         self.directories = [Path(f"/proc/{self.child.pid}/root{directory}")]
         return self
@@ -125,6 +134,117 @@ class Disks(HealingCase):
         until("the full disk is reported", lambda: "broker 2 lacks room" in self.attempt(f"{move} --dry-run")[1])
         self.assertIn("--force", self.refusal(move))
         self.must(f"{move} --force --dry-run")
+
+
+@small_disks
+class ManualMoves(HealingCase):
+    def test_no_way_of_moving_fills_a_disk(self):
+        self.start_brokers(nodes=3, racks="aa", small=[2])
+        self.create_filled("large", [[1]], 60)
+        self.create_filled("parts", [[1]] * 4, 56)
+        self.brokers[2].fill(60)
+        self.refuse_at_every_door()
+        self.count_a_request_as_a_whole()
+        self.count_simultaneous_requests()
+        self.cancel_a_growing_partition()
+        self.keep_a_forced_move()
+        self.assert_no_disk_was_full()
+        self.assert_no_faults(*self.brokers.values())
+        self.keep_the_copies_of_an_offline_partition()
+
+    def reassign(self, topic, targets, flags=""):
+        """Runs `kafka-reassign-partitions.sh` for the first partitions of a topic."""
+        plan = self.folder / "plan.json"
+        moves = [{"topic": topic, "partition": number, "replicas": it} for number, it in enumerate(targets)]
+        plan.write_text(json.dumps({"version": 1, "partitions": moves}))
+        return self.admin("ReassignPartitionsCommand", f"--reassignment-json-file {plan} --execute {flags}", False)
+
+    def move(self, topic, number, replicas, **further):
+        request = {"topicUUID": self.partitions(topic)[0]["topicUUID"], "partitionId": number, "replicas": replicas}
+        return self.ask("POST", "/reassign_partition", request | further)
+
+    def refuse_at_every_door(self):
+        self.assertIn("broker 2 lacks room", self.reassign("large", [[2]]))
+        for further in ({}, {"validateOnly": True}):
+            status, answer = self.move("large", 0, [2], **further)
+            self.assertEqual((status, answer["code"]), (400, "invalid_assignment"))
+            self.assertIn("broker 2 lacks room", answer["detail"])
+        self.assertIn("broker 2 lacks room", self.refusal("yakt partitions move large 0 --to 2"))
+        self.assertEqual(self.replicas("large"), [[1]])
+
+    def expect_two_copies(self):
+        self.wait_in_sync("parts")
+        self.assertEqual(sorted(self.replicas("parts")), [[1], [1], [1, 2], [1, 2]])
+        self.must("yakt topics replicate parts --replication-factor 1")
+        until("the copies are deleted", lambda: self.brokers[2].free() > 39 * MB)
+        for node in self.nodes:
+            dry_run = f"yakt partitions move parts 0 --to 1,2 --dry-run --addr {self.addr(node, 1)}"
+            until("the node knows that", lambda it=dry_run: self.attempt(it)[0] == 0)
+
+    def count_a_request_as_a_whole(self):
+        self.assertIn("broker 2 lacks room", self.reassign("parts", [[1, 2]] * 4))
+        self.expect_two_copies()
+
+    def count_simultaneous_requests(self):
+        with ThreadPoolExecutor(4) as pool:
+            answers = pool.map(lambda number: self.move("parts", number, [1, 2])[0], range(4))
+        self.assertEqual(sorted(answers), [200, 200, 400, 400])
+        self.expect_two_copies()
+
+    def cancel_a_growing_partition(self):
+        self.create_filled("growing", [[1]], 20)
+        self.assertIn("Successfully started", self.reassign("growing", [[2]], "--throttle 50000"))
+        until("the copy begins", lambda: self.stored_bytes(2, "growing"))
+        former = self.nodes[self.leader()]
+        former.kill()
+        former.start()
+        self.admin("ProducerPerformance", "--topic growing --num-records 1500 --record-size 20000 --throughput -1")
+        until("the move is cancelled", lambda: "cancelled_move" in self.warnings())
+        self.assertEqual((self.replicas("growing"), self.brokers[1].offsets("growing")), ([[1]], (0, 2500)))
+        self.assertRegex(self.must("yakt health"), "cancelled the move of growing/0, because broker 2 lacks room")
+        self.assertIn("broker 2 lacks room", self.must("yakt history --topic growing --action cancel-move"))
+
+    def keep_a_forced_move(self):
+        """The throttles of Kafka's tool are still set."""
+        self.must("yakt partitions move growing 0 --to 2 --force")
+        self.assertNotIn("cancelled_move", self.warnings())
+        self.create_filled("other", [[1]], 10)
+        self.assertIn("lacks room", self.refusal("yakt partitions move other 0 --to 2"))
+        until("the copy goes on", lambda: self.stored_bytes(2, "growing") > MB / 2)
+        self.assertEqual(self.replicas("growing"), [[1, 2]])
+        self.must("yakt partitions cancel growing 0")
+
+    def keep_the_copies_of_an_offline_partition(self):
+        """With eligible replicas, its ISR would be empty, and the move would wait for a leader."""
+        self.must("yakt features set eligible.leader.replicas.version 0 --allow-downgrade")
+        self.create("last", [1, 2])
+        self.wait_in_sync("last")
+        for number in (2, 1):
+            self.brokers[number].stop()
+            until("the broker is fenced", lambda it=number: self.status(it) == "FENCED")
+        self.assertIn("only readable", self.refusal("yakt partitions move last 0 --to 1"))
+        self.assertEqual(self.replicas("last"), [[1, 2]])
+
+
+@small_disks
+class InheritedMove(MigrationCase):
+    @slow
+    def test_a_takeover_cancels_a_move_that_does_not_fit(self):
+        self.start_kafka(voters=[0], brokers=[5], further=SETTINGS)
+        source, target = self.brokers[0], KraftServer(self, 6, "broker").format()
+        shrink(target, target.directory)
+        self.start_servers(target)
+        self.create_in_kafka("t", [source])
+        messages = "--topic t --num-records 6000 --record-size 20000 --throughput -1"
+        self.tool("ProducerPerformance", *messages.split(), "--bootstrap-server", source.addr)
+        self.move("t", [target], "--execute --throttle 20000")
+        self.start_shadow(1, "--kafka-properties", self.controllers[0].file)
+        self.wait_until_ready("takeover")
+        self.assertEqual(self.partitions("t")[0]["addingReplicas"], [6])
+        run(self.kafka_command("takeover", "--yes"))
+        until("the move is cancelled", lambda: "cancelled the move of t/0" in self.yakt("health", check=False))
+        self.assertEqual((self.partitions("t")[0]["replicas"], source.offsets("t")), ([5], (0, 6000)))
+        self.assert_no_faults(source, target)
 
 
 @small_disks

@@ -1,6 +1,7 @@
 """Firewalls and wrong addresses during a switch, and after it."""
 
 import re
+import signal
 import time
 
 import wire
@@ -18,6 +19,8 @@ class AbsentBroker(FirewallCase):
     def test_the_nodes_hand_back_and_no_message_is_lost(self):
         self.start_with_a_firewall()
         cut, before, count = self.brokers[0], until("the shadow has it", lambda: self.partitions("orders")), 1
+        self.expect("takeover --yes --stopped 5", 1, "Nothing was changed.*broker 5: it has not stopped")
+        self.assertEqual(self.migration()["phase"], "shadow")
         # The nodes need no command for that.
         command = self.begin("takeover")
         until("broker 6 arrives", lambda: self.migration()["absentBrokers"] == [5])
@@ -46,16 +49,41 @@ class AbsentBroker(FirewallCase):
         self.assert_no_faults(*self.servers.values())
 
     @slow
-    def test_without_a_handback_the_nodes_name_the_risk_and_fence_late(self):
+    def test_without_a_handback_a_broker_is_fenced_only_after_its_confirmed_end(self):
         self.start_with_a_firewall()
+        cut, count = self.brokers[0], 1
         self.controllers[2].kill()
         self.wait_until_ready("takeover")
-        self.expect("takeover --yes", 1, "cannot hand back .*controller 2.*after 120 s.*acks=1.*--stopped 5")
+        self.expect("takeover --yes", 1, "cannot hand back .*controller 2.*do not fence it.*--stopped 5")
+        self.expect("takeover --stopped 5", 1, "broker 5: it has not stopped.*accepts connections")
+        cut.child.send_signal(signal.SIGSTOP)
+        self.expect("takeover --stopped 5", 1, "broker 5: it has not stopped")
+        cut.child.send_signal(signal.SIGCONT)
+        # This outlasts many sessions, and the two minutes after which release 0.5.0 fences.
+        for _ in range(125):
+            self.assertEqual(wire.produce(cut.addr, "orders", acks=1), 0)
+            count += 1
+            time.sleep(1)
         self.assertEqual((self.status(5), self.leader_of("orders")), ("ALIVE", 5))
-        until("the broker is fenced", lambda: self.status(5) == "FENCED", 180)
-        self.assertIn("acks=1", self.problem("absent_broker"))
-        self.brokers[0].kill()
+        self.assertIn("--stopped 5", self.problem("absent_broker"))
+        cut.send("orders")
+        cut.kill()
         self.expect("takeover --stopped 5", 0, "YAKt controls the cluster")
+        self.assertEqual(self.status(5), "FENCED")
+        until("the follower has every message", lambda: self.brokers[1].offsets("orders") == (0, count + 1))
+
+
+class SecuredAbsentBroker(FirewallCase):
+    is_secured = True
+
+    def settings_of(self, number):
+        # The nodes could ask this listener.
+        return re.sub(r"(advertised.listeners=.*)PLAINTEXT://[^,]*,", r"\1", super().settings_of(number))
+
+    @slow
+    def test_the_nodes_find_a_broker_at_a_listener_with_tls_and_sasl(self):
+        self.start_gated()
+        self.expect("takeover --yes --stopped 5", 1, f"broker 5: .*{self.brokers[0].secured_addr} accepts")
 
 
 @slow

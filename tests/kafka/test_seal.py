@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import signal
 import time
 from pathlib import Path
@@ -9,6 +10,7 @@ from pathlib import Path
 import wire
 from firewall import FirewallCase
 from harness import MARKS, PROGRAM, run, slow, until
+from migration import MigrationCase
 
 
 class SealCase(FirewallCase):
@@ -81,6 +83,7 @@ class SilentVoter(SealCase):
         deaf.child.send_signal(signal.SIGCONT)
         self.assertIn(f"--stopped {deaf.number}", self.problem("unproven_seal"))
         self.assertFalse(self.has_read_the_seal(deaf))
+        self.expect(f"takeover --stopped {deaf.number}", 1, "it has not stopped")
         self.assert_no_election_without_the_nodes()
         self.heal()
         self.wait_for_proofs()
@@ -92,12 +95,78 @@ class SilentVoter(SealCase):
         self.wait_until_ready("takeover")
         self.expect("takeover --yes", 0, "YAKt controls the cluster")
         self.expect("handback --controllers 0,1 --stopped 9", 1, "9 is the id of neither")
-        # Its relay accepts connections, so the nodes cannot know that it is dead.
+        # None of these three commands stores its confirmation.
+        self.expect("handback --controllers 0,1,7 --stopped 2", 1, "Nothing was changed")
+        status, output = self.answer("n", "handback --controllers 0,1 --stopped 2")
+        self.assertRegex(f"{status} {output}", r"(?s)^1 .*Return the lead.*nothing was changed")
         self.expect("handback --controllers 0,1 --stopped 2 --dry-run", 0, "all checks passed")
         self.expect("handback --controllers 0,1 --yes", 1, "add --stopped 2")
         self.expect("retire 2", 0, "no signpost among 2")
         self.expect("handback", 1, "add --stopped 2")
         self.expect("handback --stopped 2", 0, "Kafka's controllers lead")
+
+    def test_a_firewall_that_rejects_both_ways_proves_no_end(self):
+        self.start_gated()
+        hidden = next(it for it in self.controllers if it is not self.kafka_leader())
+        self.gates[hidden].reject([*self.servers.values(), self.nodes[1]])
+        self.bar([hidden], [self.nodes[1]])
+        self.expect("takeover --yes", 0, "YAKt controls the cluster")
+        others = ",".join(str(it.number) for it in self.controllers if it is not hidden)
+        self.expect(f"handback --controllers {others}", 1, f"add --stopped {hidden.number}")
+        hidden.kill()
+        self.expect(f"handback --controllers {others} --stopped {hidden.number}", 0, "Kafka's controllers lead")
+
+
+@slow
+class FormattedVoter(SealCase):
+    """The only controller of a cluster at the levels of Kafka 4.0."""
+
+    format_flags = ("--release-version", "4.0")
+    settings_of = MigrationCase.settings_of
+
+    def format_again(self, *flags, is_static=False):
+        self.start_kafka("4.3.1", voters=[0], brokers=[5], is_static=is_static)
+        self.create_in_kafka("orders", self.brokers)
+        self.start_shadow(1)
+        self.wait_for_controllers([1])
+        self.wait_until_ready("takeover")
+        self.expect("takeover --yes", 0, "YAKt controls the cluster")
+        controller = self.controllers[0]
+        controller.kill()
+        shutil.rmtree(controller.directory)
+        self.start_servers(controller.format(*flags))
+        return controller
+
+    def assert_hands_back(self):
+        self.wait_until_healthy()
+        self.wait_until_ready("handback")
+        self.expect("handback", 0, "Kafka's controllers lead")
+        self.create_in_kafka(next(MARKS), self.brokers)
+        route = ["--bootstrap-controller", self.controllers[0].controller_addr]
+        self.assertRegex(self.tool("FeatureCommand", *route, "describe"), r"FinalizedVersionLevel: 4\.0-IV3")
+        self.assert_no_faults(*self.brokers)
+
+    def test_a_standalone_one_is_refused_until_it_begins_a_new_log(self):
+        controller = self.format_again("--standalone")
+        self.assertIn("controller 0", self.problem("foreign_log"))
+        self.restart_node(self.nodes[1])
+        until("it has the cluster's later records", lambda: self.has_read_the_seal(controller))
+        self.expect("handback", 1, "controller 0: .*directory id.*metadata.version is at level 30, not 25")
+        self.expect("retire 0", 1, "log of another quorum")
+        controller.kill()
+        (controller.directory / "__cluster_metadata-0").rename(self.folder / "aside")
+        self.start_servers(controller)
+        self.assert_hands_back()
+
+    def test_a_static_one_is_refused_although_its_levels_are_equal(self):
+        controller = self.format_again(*self.format_flags, is_static=True)
+        self.assertIn("controller 0", self.problem("foreign_log"))
+        until("it has the cluster's later records", lambda: self.has_read_the_seal(controller))
+        self.expect("handback", 1, "controller 0: .*quorum of its own")
+
+    def test_one_without_initial_controllers_is_accepted(self):
+        self.format_again("--no-initial-controllers")
+        self.assert_hands_back()
 
 
 @slow

@@ -1,5 +1,6 @@
 """A small client that talks to exactly one broker, about partition 0. It never retries."""
 
+import functools
 import socket
 import struct
 import time
@@ -19,12 +20,13 @@ def text(value):
     return struct.pack(">h", len(value)) + value.encode()
 
 
+CRC_TABLE = [functools.reduce(lambda crc, _: crc >> 1 ^ 0x82F63B78 * (crc & 1), range(8), it) for it in range(256)]
+
+
 def crc32c(data):
     crc = 0xFFFFFFFF
     for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ 0x82F63B78 * (crc & 1)
+        crc = crc >> 8 ^ CRC_TABLE[(crc ^ byte) & 255]
     return crc ^ 0xFFFFFFFF
 
 
@@ -46,10 +48,17 @@ def about(topic, partition=0):
     return struct.pack(">i", 1) + text(topic) + struct.pack(">ii", 1, partition)
 
 
-def produce(addr, topic, acks=-1, age_days=0, partition=0):
-    """Sends one message, and returns the error code."""
+def varint(number):
+    """A length in a record."""
+    groups = [2 * number >> shift & 127 for shift in range(0, max(1, (2 * number).bit_length()), 7)]
+    return bytes([it | 128 for it in groups[:-1]] + groups[-1:])
+
+
+def produce(addr, topic, acks=-1, age_days=0, partition=0, size=1):
+    """Sends one message of `size` bytes, and returns the error code."""
     stamp = int(time.time() * 1000) - age_days * DAY_MS
-    record = bytes([14, 0, 0, 0, 1, 2, ord("m"), 0])
+    record = bytes([0, 0, 0, 1]) + varint(size) + b"m" * size + b"\0"
+    record = varint(len(record)) + record
     checked = struct.pack(">hiqqqhii", 0, 0, stamp, stamp, -1, -1, -1, 1) + record
     batch = struct.pack(">qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
     body = struct.pack(">hhi", -1, acks, 30_000) + about(topic, partition) + struct.pack(">i", len(batch)) + batch

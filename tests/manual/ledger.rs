@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use yakt::app::{EffectId, Effects, Outbox, run_effects};
 use yakt::env::Env;
 use yakt::machine::{Machine, SelfDescribing, Timestamp};
 use yakt::node::{LeaderService, Node, REQUEST_DEADLINE, ServiceFuture};
@@ -20,6 +21,7 @@ pub(crate) struct Ledger<const VERSION: u32> {
     balance: u64,
     scans: Vec<Arc<str>>,
     names: HashMap<String, HashSet<u8>>,
+    statements: Outbox<u64>,
     #[serde(serialize_with = "write_note", deserialize_with = "SelfDescribing::deserialize")]
     note: Option<Note>,
 }
@@ -36,6 +38,7 @@ impl<const VERSION: u32> Clone for Ledger<VERSION> {
             balance,
             scans: self.scans.clone(),
             names: self.names.clone(),
+            statements: self.statements.clone(),
             note: self.note.clone(),
         }
     }
@@ -90,6 +93,11 @@ pub(crate) enum Command {
     Keep(#[serde(with = "SelfDescribing")] Option<Note>),
     Echo(#[serde(with = "SelfDescribing")] Note),
     New(#[serde(deserialize_with = "unless_old")] ()),
+    /// Adds the first of many numbers in a hash set.
+    Raffle,
+    /// Sends the balance to the world.
+    Statement,
+    Sent(EffectId),
 }
 
 fn unless_old<'de, D: Deserializer<'de>>(from: D) -> Result<(), D::Error> {
@@ -113,7 +121,7 @@ impl<const VERSION: u32> Machine for Ledger<VERSION> {
     type Command = Command;
     type Output = Output;
 
-    fn apply(&mut self, _: Timestamp, command: &Command) -> Output {
+    fn apply(&mut self, now: Timestamp, command: &Command) -> Output {
         match command {
             Command::Deposit(amount) => self.balance += amount - u64::from(has("fee")),
             Command::Split(parts) => {
@@ -133,6 +141,12 @@ impl<const VERSION: u32> Machine for Ledger<VERSION> {
             }
             Command::Book(Booking::Credit(amount)) => self.balance += amount,
             Command::Book(_) | Command::Send(_) | Command::New(()) => {}
+            Command::Raffle => {
+                let numbers: HashSet<u64> = (0..100_000).collect();
+                self.balance += numbers.iter().next().unwrap_or(&0);
+            }
+            Command::Statement => _ = self.statements.push(now, self.balance),
+            Command::Sent(id) => _ = self.statements.finish(*id),
             Command::Keep(note) => self.note.clone_from(note),
             Command::Echo(note) => {
                 self.balance += 1;
@@ -177,7 +191,24 @@ impl<const VERSION: u32> yakt::App for Ledger<VERSION> {
         if has("service") {
             node.serve_as_leader(Arc::<ThirdTime>::default());
         }
+        run_effects(node, |_, balance| async move {
+            eprintln!("statement of {balance}");
+            Ok::<_, String>(())
+        });
         axum::Router::new()
+    }
+}
+
+impl<const VERSION: u32> Effects for Ledger<VERSION> {
+    type Effect = u64;
+    type Reply = ();
+
+    fn outbox(&self) -> &Outbox<u64> {
+        &self.statements
+    }
+
+    fn result(id: EffectId, (): ()) -> Command {
+        Command::Sent(id)
     }
 }
 

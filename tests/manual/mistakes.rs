@@ -221,6 +221,7 @@ fn a_changed_rule_is_refused_and_the_operator_chooses_a_side() {
     assert!(bank.follow("", "try", 0).contains("the state at index"));
     assert_says(bank.tool("fee", "try node-2"), 1, "to another state");
     assert_says(bank.tool("fee", "inspect node-2 --state"), 0, "another result");
+    assert_says(bank.tool("fee", "recover node-2 --yes"), 1, "nothing was changed");
     bank.start(2, "fee");
     assert_says((bank.wait(2).code(), bank.node(2).log()), Some(5), "to another state");
     assert_says(bank.tool("", "try node-2"), 0, "can run it");
@@ -248,6 +249,76 @@ fn a_changed_rule_is_refused_and_the_operator_chooses_a_side() {
     bank.start(1, "");
     bank.start_empty(2, "");
     assert_eq!(bank.balance(2), 100);
+}
+
+#[test]
+fn a_state_that_no_replay_repeats_can_be_chosen() {
+    let mut bank = Bank::open(&[""; 3]);
+    bank.propose(1, &json!("Raffle")).expect(200);
+    for id in 1..=3 {
+        let warnings = || Some(bank.node(id).cluster()?["warnings"].to_string());
+        wait_for("a saved state", || warnings()?.find("the present state is saved"));
+    }
+    bank.propose(1, &json!("Raffle")).expect(200);
+    let [chosen, other, _] = [1, 2, 3].map(|id| bank.balance(id));
+    (1..=3).for_each(|id| assert!(bank.terminate(id).success()));
+
+    bank.follow("", "choose", 0);
+    for (id, balance) in [(1, &chosen), (2, &other)] {
+        let file = bank.directory.path().join(format!("state-{id}.json"));
+        let state: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+        assert_eq!(&state["balance"], balance);
+    }
+    bank.start(1, "");
+    bank.start_empty(2, "");
+    assert_eq!([bank.balance(1), bank.balance(2)], [chosen.clone(), chosen]);
+
+    for name in ["yakt.saved.0", "yakt.saved.1"] {
+        std::fs::write(bank.node(3).data.join(name), "").unwrap();
+    }
+    assert_says(bank.tool("", "recover node-3 --yes"), 1, "to another state");
+}
+
+#[test]
+fn a_killed_node_with_a_changed_rule_answers_nothing() {
+    for is_third_down in [false, true] {
+        let mut bank = Bank::open(&[""; 3]);
+        assert_says(bank.tool("", "transfer --node 1"), 0, "leads");
+        bank.kill(2);
+        // The journal now lacks the results of the last second, however slow this machine is.
+        assert_eq!(bank.tool("fee", "accept node-2 --yes").0, 0);
+        if is_third_down {
+            bank.kill(3);
+        }
+        bank.start(2, "fee");
+        wait_for("a refusal", || {
+            let answers = ["/query?consistency=stale", "/query"]
+                .map(|path| Request::post(path, &Value::Null).send(bank.node(2).http).ok());
+            let mut texts = answers.iter().flatten().map(Response::text);
+            assert!(!texts.clone().any(|text| text.starts_with("[99")));
+            texts.find(|text| text.contains("machine_fault"))
+        });
+        assert_eq!(bank.balance(1), 100);
+    }
+}
+
+#[test]
+fn a_leader_that_differs_runs_no_effect_and_is_remembered() {
+    let mut bank = Bank::open(&["fee", "", ""]);
+    // The nodes have compared their states at their starts, before the deposit.
+    bank.propose(2, &json!("Statement"));
+    bank.problem(2, "`ledger dismiss --node 1`");
+    let logs = |bank: &Bank| [1, 2, 3].map(|id| bank.node(id).log()).concat();
+    wait_for("the statement", || logs(&bank).find("statement of 100"));
+    assert!(!logs(&bank).contains("statement of 99"));
+
+    bank.terminate(1);
+    let second = bank.node(2).http;
+    assert_says(bank.tool("", &format!("remove {second} --node 1")), 0, "removed");
+    assert_says(bank.tool("", &format!("health {second}")), 1, "node 1 has led");
+    let line = blocks::test(PAGE, "dismiss").replace("ledger ", "");
+    assert_says(bank.tool("", &format!("{} {second}", line.trim_end())), 0, "dismissed");
+    assert_says(bank.tool("", &format!("health {second}")), 0, "healthy");
 }
 
 #[test]
@@ -378,8 +449,9 @@ fn an_upgrade_can_be_skipped_but_a_restore_needs_a_correction() {
     assert_says(bank.tool("", "backup b"), 0, "wrote");
     bank.terminate(1);
     std::fs::remove_dir_all(&bank.node(1).data).unwrap();
-    for repair in ["restore b --data node-1 -i 1", "recover node-1 --yes"] {
-        assert_says(bank.tool("", repair), 0, "");
+    for repair in ["restore b --data node-1 -i 1 --yes", "recover node-1 --yes"] {
+        assert_says(bank.tool("resume", repair), 1, "`resume_after_loss` panics");
+        assert_says(bank.tool("", repair), 0, "issues ids and counters again");
         bank.start(1, "resume");
         bank.problem(1, "no restore");
         let skip = format!("skip --index {} --yes", bank.halt_index(1));

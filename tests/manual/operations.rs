@@ -211,7 +211,9 @@ fn only_its_own_service_uses_a_cluster_a_backup_or_a_directory() {
     site.expect("tally inspect file", 0, "state: readable");
     site.expect("tally inspect yakt-data/node-1", 0, "directory of node 1");
     site.expect("extended recover --yes yakt-data/node-1", 0, "now the only voter");
-    site.expect("tally restore file --data restored", 0, "`tally node -i 1");
+    site.expect("tally restore file --data restored", 1, "issues ids and counters again");
+    assert!(!site.directory.path().join("restored").exists());
+    site.expect("tally restore file --data restored --yes", 0, "`tally node -i 1");
     for (flags, sum) in [("", "4"), ("--data restored", "2")] {
         let node = site.node(1, flags);
         site.prints("tally query 007", sum);

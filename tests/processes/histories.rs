@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};
+use crate::procedure::{refuses, succeeds};
 use crate::shared::Shared;
-use crate::writers::{Outcome, create};
+use crate::writers::{Outcome, create, topics};
 
 /// Number of topics that one call of `write` creates.
 const WRITES: usize = 20;
@@ -88,7 +89,7 @@ fn a_node_whose_applied_entries_were_replaced_stops_and_says_how_to_recover() {
         assert_eq!(status.code(), Some(4), "{}", cluster.node(id).log());
         let log = cluster.node(id).log();
         assert!(log.contains("two histories of one cluster"), "{log}");
-        assert!(log.contains("yakt remove"), "{log}");
+        assert!(log.contains("Keep this directory"), "{log}");
     }
     // The others continue, and the two nodes join again with empty directories.
     write(&cluster, 3, "later");
@@ -173,6 +174,107 @@ fn a_follower_whose_last_log_record_rotted_stops() {
         bytes[last] ^= 1;
         fs::write(&file, bytes).expect("the log");
     });
+}
+
+/// Stops all nodes. Copies the directories of `ids`, or `returns` them to these copies.
+fn stop_and_copy(cluster: &mut Cluster, ids: &[u64], returns: bool) {
+    for id in cluster.up().map(|node| node.id).collect::<Vec<_>>() {
+        assert!(cluster.terminate(id).success());
+    }
+    for id in ids {
+        let (data, old) =
+            (&cluster.node(*id).data, cluster.directory.path().join(format!("old-{id}")));
+        if returns { copy(&old, data) } else { copy(data, &old) }
+    }
+}
+
+/// Waits until the node `id` exits as the witness of a loss. Returns its last line.
+fn exit_of_witness(cluster: &mut Cluster, id: u64) -> String {
+    assert_eq!(cluster.wait(id).code(), Some(4), "{}", cluster.node(id).log());
+    let line = cluster.node(id).log().lines().last().expect("a line").to_owned();
+    assert!(line.contains("Keep this directory") && !line.contains("empty"), "{line}");
+    line
+}
+
+#[test]
+#[ignore = "tier 2"]
+fn health_names_a_loss_until_its_witness_is_dismissed() {
+    let mut cluster = Cluster::start(crate::yakt(), crate::scratch_dir(), 3);
+    let addr = cluster.node(1).http.to_string();
+    stop_and_copy(&mut cluster, &[1, 2], false);
+    cluster.restart_all();
+    cluster.wait_until_whole();
+    write(&cluster, 3, "lost");
+    let term =
+        |cluster: &Cluster, id| cluster.node(id).cluster().expect("a status")["term"].as_u64();
+    let lost_term = term(&cluster, 3);
+    stop_and_copy(&mut cluster, &[1, 2], true);
+    (1..=2).for_each(|id| cluster.restart(id));
+    write(&cluster, 1, "later");
+    // Otherwise node 3 could be elected, and the others would stop.
+    while term(&cluster, 1) <= lost_term {
+        let next = json!({ "node": 3 - cluster.leader() });
+        Request::post("/cluster/leader", &next).ask(cluster.node(1).http);
+    }
+    write(&cluster, 1, "transferred");
+    let dismiss = ["dismiss", &addr, "--node", "3"];
+    refuses(&cluster, &dismiss, "unknown_witness");
+
+    for _ in 0..2 {
+        cluster.restart(3);
+        exit_of_witness(&mut cluster, 3);
+    }
+    succeeds(&cluster, &["remove", &addr, "--node", "3"]);
+    stop_and_copy(&mut cluster, &[], false);
+    (1..=2).for_each(|id| cluster.restart(id));
+    (1..=2).for_each(|id| cluster.wait_until_ready(id));
+    refuses(&cluster, &["health", &addr], "`yakt dismiss --node 3`");
+    assert!(Request::get("/metrics").ask(cluster.node(1).http).text().contains("yakt_witnesses 1"));
+
+    refuses(&cluster, &dismiss, "give --yes");
+    for _ in 0..2 {
+        succeeds(&cluster, &[&dismiss[..], &["--yes"]].concat());
+    }
+    cluster.restart(3);
+    exit_of_witness(&mut cluster, 3);
+    succeeds(&cluster, &["health", &addr]);
+}
+
+/// The only voter leads the same term twice, so both logs have the same terms and indices.
+#[test]
+#[ignore = "tier 2"]
+fn a_witness_takes_no_entry_of_a_repeated_term_and_its_writes_can_be_recovered() {
+    let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 2);
+    let start = |cluster: &mut Cluster, id| {
+        let mut command = cluster.command(id);
+        command.args((id == 2).then_some("--non-voter"));
+        cluster.run(id, command);
+    };
+    let start_both = |cluster: &mut Cluster| {
+        (1..=2).for_each(|id| start(cluster, id));
+        (1..=2).for_each(|id| cluster.wait_until_ready(id));
+    };
+    start_both(&mut cluster);
+    stop_and_copy(&mut cluster, &[1], false);
+    start_both(&mut cluster);
+    write(&cluster, 1, "lost");
+    cluster.wait_until_ready(2);
+    stop_and_copy(&mut cluster, &[1], true);
+    start(&mut cluster, 1);
+    (0..3).for_each(|round| write(&cluster, 1, &format!("later-{round}")));
+
+    start(&mut cluster, 2);
+    // The comparison at its start may come before the leader's first append.
+    let line = exit_of_witness(&mut cluster, 2);
+    assert!(line.contains("has another content") || line.contains("two histories"), "{line}");
+    refuses(&cluster, &["health", &cluster.node(1).http.to_string()], "may have lost");
+    cluster.terminate(1);
+    succeeds(&cluster, &["recover", &cluster.node(2).data.display().to_string(), "--yes"]);
+    cluster.restart(2);
+    cluster.wait_until_ready(2);
+    let names = topics(cluster.node(2).http, "").expect("the topics");
+    assert!(names.len() == WRITES && names.keys().all(|it| it.starts_with("lost")), "{names:?}");
+    succeeds(&cluster, &["health", &cluster.node(2).http.to_string()]);
 }
 
 fn poll(offset: f64, query: &str) -> Value {

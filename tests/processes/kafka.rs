@@ -249,7 +249,7 @@ fn a_cluster_keeps_the_release_and_the_text_that_founded_it() {
         let features = all["records"]["FeatureLevelRecord"].as_array().expect("features");
         let levels: Value =
             features.iter().map(|it| it["fields"]["featureLevel"].clone()).collect();
-        assert_eq!(levels, json!([1, 1, 1, 33, 2, 1, 2]));
+        assert_eq!(levels, json!([0, 1, 1, 33, 2, 1, 2]));
         cluster.kill(1);
     }
 }

@@ -237,15 +237,16 @@ fn only_a_broker_passes_on_a_number_of_threads() {
 
 #[test]
 #[ignore = "tier 2"]
-fn commands_name_the_config_that_was_meant_and_the_one_that_a_feature_sets() {
+fn commands_name_the_config_that_was_meant_and_the_one_that_a_feature_needs() {
     let site = Site::new(&[]);
     site.refuses("configs set brokers min.insync.replica=2", "did you mean min.insync.replicas?");
     for name in ["retention.ms", "log.retention.hours"] {
         site.refuses(&format!("configs set brokers {name}=1"), "did you mean log.retention.ms?");
     }
-    let warns =
-        |()| site.succeeds("features set eligible.leader.replicas.version 1").contains("overrides");
-    assert_eq!([(); 2].map(warns), [true, false]);
+    let turn_on = "features set eligible.leader.replicas.version 1";
+    site.refuses(turn_on, "first run `yakt configs set brokers min.insync.replicas=N`");
+    site.succeeds("configs set brokers min.insync.replicas=2");
+    assert!(!site.succeeds(turn_on).contains("overrides"));
 }
 
 #[test]

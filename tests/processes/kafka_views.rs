@@ -15,6 +15,7 @@ fn a_partition_with_an_empty_isr_shows_its_eligible_leaders() {
     let site = Site::new(&[NEWEST]);
     let beats = [1, 2, 3].map(|id| site.join(id, 1));
     site.succeeds("configs set brokers min.insync.replicas=2");
+    site.succeeds("features set eligible.leader.replicas.version 1");
     site.create("t", &[1, 2, 3]);
     beats.iter().rev().for_each(|beat| site.fence(beat));
     call(site.addr(), &beats[2]);

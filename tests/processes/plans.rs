@@ -5,7 +5,7 @@ use std::net::{TcpListener, TcpStream};
 
 use serde_json::{Value, json};
 use yakt::internal::kafka::protocol::brokers::{BrokerHeartbeatRequest, BrokerListener};
-use yakt::internal::kafka::protocol::{Header, Request, code, logs, quorum, security};
+use yakt::internal::kafka::protocol::{Header, Request, admin, code, logs, quorum, security};
 
 use crate::cluster::wait_for;
 use crate::kafka_client::call;
@@ -26,7 +26,7 @@ pub(crate) struct Mock {
     pub(crate) stored: &'static [(&'static str, i64)],
     /// The end of every log.
     pub(crate) end: i64,
-    /// The leader epoch of every last batch.
+    /// The leader epoch of every message.
     pub(crate) epoch: u8,
     pub(crate) error: i16,
     /// The id of its security protocol. It never speaks TLS, and refuses every password.
@@ -71,7 +71,7 @@ impl Mock {
             let asked: logs::ListOffsetsRequest = header.body(body).expect("a request");
             let end = |it: &logs::SoughtOffset| logs::FoundOffset {
                 index: it.index,
-                offset: self.end,
+                offset: if it.timestamp == -1 { self.end } else { 0 },
                 ..Default::default()
             };
             let topics = asked.topics.into_iter().map(|it| logs::FoundTopic {
@@ -83,6 +83,9 @@ impl Mock {
         } else if header.key == logs::LogFetchRequest::API.key {
             let answer = self.batches(header.body(body).expect("a request"));
             header.respond::<logs::LogFetchRequest>(&answer, &mut bytes);
+        } else if header.key == admin::DescribeConfigsRequest::API.key {
+            let answer = admin::DescribeConfigsResponse::default();
+            header.respond::<admin::DescribeConfigsRequest>(&answer, &mut bytes);
         } else {
             header.respond::<logs::DescribeLogDirsRequest>(&self.directories(), &mut bytes);
         }
@@ -90,18 +93,21 @@ impl Mock {
         stream.write_all(&[&size[..], &bytes].concat())
     }
 
-    /// Only 100 batches fit into an answer.
+    /// Answers with the end of the epoch that the fetch names.
     fn batches(self, asked: logs::LogFetchRequest) -> logs::LogFetchResponse {
-        let mut left = std::iter::repeat_n([&[0; 15][..], &[self.epoch, 2]].concat(), 100);
-        let mut batch = |it: &quorum::FetchPartition| quorum::FetchedPartition {
+        let epoch = i32::from(self.epoch);
+        let batch = |it: &quorum::FetchPartition| quorum::FetchedPartition {
             index: it.index,
             error: self.error,
-            records: Some(left.next().unwrap_or_default().into()),
+            diverging: quorum::EpochEnd {
+                epoch: it.last_epoch.min(epoch),
+                end_offset: if it.last_epoch < epoch { 0 } else { self.end },
+            },
             ..Default::default()
         };
         let topics = asked.topics.into_iter().map(|it| logs::TopicBatches {
             name: it.name,
-            partitions: it.partitions.iter().map(&mut batch).collect(),
+            partitions: it.partitions.iter().map(batch).collect(),
         });
         logs::LogFetchResponse { topics: topics.collect(), ..Default::default() }
     }
@@ -294,6 +300,7 @@ fn a_repair_awaits_an_eligible_replica_and_keeps_the_factor() {
     let site = Site::new(&["--kafka-release=4.4"]);
     let beats = [1, 2, 3].map(|id| site.join(id, 1));
     site.succeeds("configs set brokers min.insync.replicas=2");
+    site.succeeds("features set eligible.leader.replicas.version 1");
     site.create("t", &[1, 2, 3]);
     site.create("u", &[2, 3]);
     site.fence(&beats[0]);

@@ -17,7 +17,7 @@ use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};
 use crate::formats::{answers, assert_keeps, folders, unpack_cluster};
 use crate::kafka_client::{call, listener};
-use crate::procedure::{inspect, succeeds};
+use crate::procedure::{inspect, succeeds, yakt};
 
 /// The recorded clusters of the metadata.
 const KINDS: [&str; 5] = ["http", "kafka", "shadow", "taken-over", "healing"];
@@ -333,7 +333,11 @@ fn the_nodes_and_backups_of_a_release_can_be_exported() {
         };
         for source in ["node-1", "backup"] {
             let dir = format!("from-{source}");
-            succeeds(&cluster, &["kafka", "export", &dir, "--controllers=9@h:1", "--from", source]);
+            let export = ["kafka", "export", &dir, "--controllers=9@h:1", "--from", source];
+            let refusal = yakt(&cluster, &export).output().expect("the binary");
+            let refusal = String::from_utf8_lossy(&refusal.stderr);
+            let (_, lost) = refusal.trim_end().rsplit_once("add --lost ").expect("the advice");
+            succeeds(&cluster, &[&export[..], &["--lost", lost]].concat());
             assert_eq!(records(&format!("{dir}/9")), records(source));
         }
     }

@@ -17,7 +17,8 @@ fn beating<T: Send>(site: &Site, beats: &[Beat], work: impl FnOnce() -> T + Send
         let worker = threads.spawn(work);
         wait_for("the end of the work", || {
             for beat in beats {
-                call(site.addr(), beat);
+                // A broker that is behind the metadata counts as dead.
+                call(site.addr(), &Beat { last_offset: beat.last_offset + 1_000, ..beat.clone() });
             }
             worker.is_finished().then_some(())
         });
@@ -77,6 +78,7 @@ fn a_stop_does_not_count_on_a_dead_broker_that_is_not_fenced_yet() {
 #[ignore = "tier 2"]
 fn partitions_below_the_minimum_stand_out_and_follow_the_configs() {
     let (site, beats) = three();
+    site.succeeds("features set eligible.leader.replicas.version 0");
     site.create("pair", &[1, 3]);
     site.create("single", &[1]);
     site.fence(&beats[2]);

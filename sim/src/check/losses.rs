@@ -42,7 +42,8 @@ impl Watch {
         let last = EntryId::new_term_index(survivor.last.term, survivor.last.index);
         new.raft = RaftCheck::inheriting(last);
         new.addresses = old.addresses.clone();
-        if !old.raft.has_forked() {
+        new.follows_fork = old.raft.has_forked();
+        if !new.follows_fork {
             new.state = old.state.until(survivor.committed);
         }
         drop(new);

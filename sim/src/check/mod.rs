@@ -9,6 +9,7 @@
 //! | 1 | `doubts` | a process supports no leader before it has ruled out a copy of itself |
 //! | 2 | [`state`] | nodes that applied the same log have the same state |
 //! | 2 | [`addresses`] | committed memberships contain the right addresses |
+//! | 2 | `witnesses` | the cluster names the members that have another history, and no others |
 //! | 3 | the service's [`Judge`], with [`linear`] | answers to clients are consistent |
 //! | 3 | [`errors`], [`unsent`] | a server error is 503, or 504 if the outcome is unknown |
 //! | 3 | [`operators`], [`reports`] | answers to operators, and `/cluster`, match the [`facts`] |
@@ -76,6 +77,7 @@ pub(crate) mod spin;
 pub(crate) mod state;
 pub(crate) mod unsent;
 pub(crate) mod upgrades;
+pub(crate) mod witnesses;
 
 /// The checkers of a run, for all nodes. Clones share their state.
 #[derive(Clone, Debug)]
@@ -104,6 +106,8 @@ struct Seen {
     /// The snapshot work of each node.
     busy: BTreeMap<NodeId, Busy>,
     installs: u64,
+    /// Whether the cluster was recovered from a forked one, whose log may name witnesses.
+    follows_fork: bool,
     /// The number of exchanges with clusters that are lost. They are judged already.
     judged: usize,
     violation: Option<Violation>,
@@ -138,6 +142,7 @@ impl Watch {
             upgrades: UpgradeCheck::default(),
             busy: BTreeMap::new(),
             installs: 0,
+            follows_fork: false,
             judged: 0,
             violation: None,
         };
@@ -607,6 +612,11 @@ impl Seen {
         state: &dyn Inspect,
     ) -> Result<(), String> {
         self.raft.applied(node, entry.log_id)?;
+        witnesses::check_applied(
+            node,
+            &state.loss_witnesses(),
+            self.raft.has_forked() || self.follows_fork,
+        )?;
         // A judge assumes a single history, so it may panic on entries that are applied after a
         // fork.
         if !self.raft.has_forked() {

@@ -157,6 +157,7 @@ impl Cluster {
         *inner.generations.entry(id).or_default() += 1;
         inner.rotten.remove(&id);
         inner.torn.remove(&id);
+        inner.contradicted.remove(&id);
         inner.refused.remove(&id);
         inner.destroyed.insert(id);
         inner.replaced.insert(id);

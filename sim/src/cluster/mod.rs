@@ -37,6 +37,7 @@ mod programs;
 mod rescue;
 pub(crate) mod restore;
 pub(crate) mod service;
+mod witnesses;
 
 pub(crate) use identity::{Copy, copy_host};
 
@@ -99,6 +100,8 @@ struct Inner {
     /// Nodes that were restored from an older copy of their directory, or that lost their last log
     /// record.
     relapsed: BTreeSet<NodeId>,
+    /// The nodes that have stopped because their present directories have another history.
+    contradicted: BTreeSet<NodeId>,
     /// The number of disks that each node has lost.
     generations: BTreeMap<NodeId, u64>,
     /// Nodes that stopped without a command, and may be started again.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use yakt::env::{Env, rt};
-use yakt::node::{NodeId, NodeOptions, OpenError, RunError};
+use yakt::node::{Breach, NodeId, NodeOptions, OpenError, RunError};
 
 use super::{Cluster, POLL_INTERVAL, Process};
 use crate::check::exemptions::{BREACH, FAULTY_HOST, LATE_STOP, SECOND_DIRECTORY};
@@ -158,6 +158,10 @@ impl Cluster {
                 Err(_) => FAULTY_HOST.excuses(process.may_fail),
             };
             inner.processes.remove(&id);
+            if matches!(result, Err(RunError::Breach(breach)) if !matches!(breach, Breach::Lost { .. }))
+            {
+                inner.contradicted.insert(id);
+            }
             self.watch.ended(id);
             if is_outdated {
                 // The operator installs the present program.

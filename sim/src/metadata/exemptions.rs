@@ -47,11 +47,13 @@ table! {
     UNCLEAN = excuse("messages", "an allowed unclean election",
         "only for the messages of replicas that could not be asked");
     UNANSWERED = excuse("messages", "a fault keeps a replica from answering before an election",
-        "the wait is bounded; the command must admit its guess");
+        "the command must admit its guess; the nodes' own needs Kafka's rule, or a wait and unclean elections");
+    CRASHED = excuse("messages", "the nodes elect after crashes, and record a possible loss",
+        "only for the messages that no running replica and no member of the last full ISR has");
     CONTRADICTED = excuse("messages", "the winner has the writes of a later leader",
         "no log can have both; after a rescue, only an operator may choose");
     LAST_LEADER = excuse("messages", "the last known leader returns",
-        "neither the ISR nor the ELR has an intact member");
+        "it is the only replica, or version 4 finds no intact member in the ISR and the ELR");
     LAST_MEMBER = excuse("messages", "the last replica in sync has lost data",
         "it is the only one, or the controller of that time could not know");
     BLIND_JOB = excuse("disks", "an operator's job begins while no broker answers",

@@ -2,6 +2,8 @@
 //!
 //! This is a leader service. So it ends with the leadership, and when the node is found to differ
 //! from a majority. Tools that only replay a log, such as `inspect`, never start it.
+//!
+//! An effect runs only if a majority of the voters has the same one in its own state.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -9,12 +11,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::{join, join_all};
 use parking_lot::Mutex;
 
 use super::queue::{PAUSE_MIN, Queue, pause};
 use super::{EffectId, Effects, Failure};
-use crate::env::{Env, catch_bugs, rt};
+use crate::codec::{decode_versioned, encode_versioned};
+use crate::env::{Env, catch_bug, catch_bugs, rt};
+use crate::machine::{Replicated, hash_in_form};
 use crate::node::{Consistency, LeaderService, Node, REQUEST_DEADLINE, ServiceFuture};
 use crate::quiet::Quiet;
 use crate::quote::shortened;
@@ -51,6 +56,12 @@ struct Courier<'a, E: Env, A: Effects> {
 }
 
 impl<E: Env, A: Effects> LeaderService<E, A> for Delivery<A> {
+    /// Any member answers with its hash of an effect. The answer is empty if it lacks the effect.
+    fn answer<'a>(&'a self, node: &'a Node<E, A>, _: Term, id: Bytes) -> ServiceFuture<'a, Bytes> {
+        let hash = node.image().and_then(|state| hash_of(&state, decode_versioned(&id).ok()?));
+        Box::pin(std::future::ready(hash.unwrap_or_default()))
+    }
+
     fn lead<'a>(&'a self, node: &'a Node<E, A>, term: Term) -> ServiceFuture<'a, ()> {
         Box::pin(async move {
             let (begun, (queue, watching, lines)) = (rt::now::<E>(), Default::default());
@@ -105,6 +116,7 @@ impl<E: Env, A: Effects> Courier<'_, E, A> {
 
     async fn deliver(&self, id: EffectId) -> Result<(), String> {
         let Some(effect) = self.pending(id).await? else { return Ok(()) };
+        self.confirm(id).await?;
         let key = id.key(&effect);
         let reply = self.attempt(key.clone(), effect).await.inspect_err(|reason| {
             self.delivery.failures.fetch_add(1, Relaxed);
@@ -118,6 +130,20 @@ impl<E: Env, A: Effects> Courier<'_, E, A> {
             }
         })?;
         self.record(id, &A::result(id, reply)).await
+    }
+
+    /// Fails unless a majority has this leader's effect `id`.
+    async fn confirm(&self, id: EffectId) -> Result<(), String> {
+        let own = self.node.image().and_then(|it| Some((it.last_applied()?, hash_of(&it, id)?)));
+        if let Some((applied, hash)) = own
+            && self
+                .node
+                .is_effect_confirmed(applied.index, encode_versioned(&id).into(), hash)
+                .await
+        {
+            return Ok(());
+        }
+        Err("no majority of the voters has confirmed it; they may be down, or differ".to_owned())
     }
 
     async fn attempt(&self, key: String, effect: A::Effect) -> Result<A::Reply, String> {
@@ -179,6 +205,12 @@ impl<E: Env, A: Effects> Drop for Courier<'_, E, A> {
     fn drop(&mut self) {
         self.node.note_stuck_effect(None);
     }
+}
+
+/// The hash of the effect `id`, if it is pending in `state`.
+fn hash_of<A: Effects>(state: &Replicated<A>, id: EffectId) -> Option<Bytes> {
+    let hash = || Some(hash_in_form(state.active_version().machine, state.outbox().get(id)?));
+    Some(Bytes::copy_from_slice(&catch_bug(hash).ok()??.to_le_bytes()))
 }
 
 /// The text of `error` and of its causes. It may quote a receiver, so it is escaped.

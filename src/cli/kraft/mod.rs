@@ -82,6 +82,8 @@ enum Command {
     Topics(Args<metadata::topics::Command>),
     /// List and move partitions, and elect their leaders
     Partitions(Args<metadata::partitions::Command>),
+    /// Show and choose the rule for elections after brokers have crashed
+    Elections(Args<metadata::election_rule::Command>),
     Rebalance(metadata::moves::Args),
     /// Show and steer drains, rebalances and changes of replication factors
     Jobs(Args<metadata::jobs::Command>),
@@ -115,6 +117,7 @@ impl Commands for Yakt {
             Command::Brokers(args) => metadata::brokers::run(args).await,
             Command::Topics(args) => metadata::topics::run(args).await,
             Command::Partitions(args) => metadata::partitions::run(args).await,
+            Command::Elections(args) => metadata::election_rule::run(args).await,
             Command::Configs(args) => metadata::configs::run(args).await,
             Command::Features(args) => metadata::features::run(args).await,
             Command::GuardRails(args) => metadata::guard_rails::run(args).await,

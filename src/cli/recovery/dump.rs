@@ -107,6 +107,7 @@ pub(crate) fn show_entry<M: Machine>(
         }
         Instruction::Library(Label::Activate { version, .. }) => ("upgrade", json.of(&version)?),
         Instruction::Library(Label::Skip { index }) => ("skips", index.to_string()),
+        Instruction::Library(Label::Evidence(change)) => ("evidence", json.of(&change)?),
         Instruction::Library(_) => ("other", json.of("a restore or a recovery")?),
         Instruction::Tokens(_) => ("other", json.of("a change of tokens")?),
         Instruction::Extension(_) => ("other", json.of("an extension")?),

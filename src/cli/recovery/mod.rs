@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal, Read};
 use std::path::Path;
 
 use super::{Failure, Service, table};
-use crate::env::TokioEnv;
+use crate::env::{Env, TokioEnv};
 use crate::machine::{Machine, Replicated, Version};
 use crate::machine::{Proposal, Timestamp};
 use crate::program_name::PROGRAM;
@@ -73,11 +73,33 @@ fn runnable<T>(
             ));
             Ok(Err(reason))
         }
-        Err(reason) if PROGRAM.is_of_service() => {
+        Err(reason)
+            if PROGRAM.is_of_service() || matches!(reason, Incompatible::OtherResult { .. }) =>
+        {
             Err(about(path, format_args!("nothing was changed: {reason}")))
         }
         state => Ok(state),
     }
+}
+
+/// Says so if a new cluster with `state` would issue lost values again, and returns whether it would.
+/// Fails if its first entry would halt it. The metadata always skips ahead.
+fn warn_of_counters<M: Machine>(path: &Path, state: &Replicated<M>) -> Result<bool, Failure> {
+    if !PROGRAM.is_of_service() {
+        return Ok(false);
+    }
+    let micros = u64::try_from(TokioEnv.wall_clock().as_micros()).unwrap_or(u64::MAX);
+    let skips_ahead = state.skips_ahead(Timestamp::from_micros(micros)).map_err(|panic| {
+        about(path, format_args!("nothing was changed: `resume_after_loss` panics: {panic}"))
+    })?;
+    if !skips_ahead {
+        super::print::result(format_args!(
+            "This program's `Machine::resume_after_loss` leaves the state as it is. So the service \
+             issues ids and counters again that clients have received after {}.",
+            date(state.last_stamp())
+        ))?;
+    }
+    Ok(!skips_ahead)
 }
 
 /// The name of `file` in messages. It is `stream` for [`STANDARD_STREAM`].

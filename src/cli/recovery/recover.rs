@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::{Extension, date, describe, explain, read_survivor, runnable};
+use super::{Extension, date, describe, explain, read_survivor, runnable, warn_of_counters};
 use crate::cli::remote::{self, Endpoints};
 use crate::cli::{Failure, owner, print, table};
 use crate::env::TokioEnv;
 use crate::node::ClusterStatus;
 use crate::program_name::PROGRAM;
+use crate::raft::Incompatible;
 use crate::recovery::{SummaryMember, Survivor};
 use crate::remote::ClientError;
 
@@ -75,15 +76,32 @@ pub(in crate::cli) async fn run<S: Extension>(args: Args) -> Result<(), Failure>
         rows,
     ))?;
     let seen: Vec<_> = survivors.iter().map(|(_, survivor)| survivor.node()).collect();
-    let (dir, survivor) = survivors.swap_remove(0);
-    let state = runnable(dir, survivor.state::<S::Machine>())?;
+    let (dir, mut survivor) = survivors.swap_remove(0);
+    let state = survivor.prepare_recovery::<S::Machine>();
+    if let (Err(Incompatible::OtherResult { .. }), Some((file, index))) =
+        (&state, survivor.saved_state())
+    {
+        print::notice(format_args!(
+            "The node has saved its state at index {index}, but has applied later commands. \
+             `{PROGRAM} restore {}` continues without these.\n",
+            print::word(&file.display().to_string())
+        ));
+    }
+    let state = runnable(dir, state)?;
     print::result(describe(survivor.summary()))?;
     state.iter().filter_map(|it| args.tokens.advice(it)).try_for_each(print::result)?;
     let unseen: Vec<_> =
         survivor.summary().members.iter().filter(|member| !seen.contains(&member.id)).collect();
     print::result(losses(&survivor, &unseen))?;
-    if let Some(advice) = state.ok().and_then(|it| S::advice(&it)) {
-        print::result(advice)?;
+    match &state {
+        Ok(state) => {
+            warn_of_counters(dir, state)?;
+            S::advice(state).map_or(Ok(()), print::result)?;
+        }
+        Err(Incompatible::Panic { .. }) => {}
+        Err(reason) => print::result(format_args!(
+            "The node will need the program of its service. `yakt node` cannot run it: {reason}."
+        ))?,
     }
     let asked = if args.force { &[] } else { &unseen[..] };
     let running = running(&args.remote.open()?, &survivor, asked).await?;
@@ -102,7 +120,7 @@ pub(in crate::cli) async fn run<S: Extension>(args: Args) -> Result<(), Failure>
     survivor.recover(&TokioEnv).await.map_err(|error| explain(dir, error))?;
     print::result(format_args!(
         "Node {node} is now the only voter of a new cluster. Start it as before.\n\
-         Then start the other nodes with empty directories and `-e {node}/HOST:PORT`. Do not recover them."
+         Then move the directories of the other nodes away, and start them with `-e {node}/HOST:PORT`. Do not recover them."
     ))
 }
 

@@ -2,11 +2,16 @@
 
 use std::path::PathBuf;
 
-use super::{Extension, TokenFlags, about, date, explain, named, read_backup, runnable};
+use super::recover::is_confirmed;
+use super::{
+    Extension, TokenFlags, about, date, explain, named, read_backup, runnable, warn_of_counters,
+};
 use crate::cli::{Failure, owner, print};
 use crate::env::TokioEnv;
 use crate::program_name::PROGRAM;
 use crate::raft::NodeId;
+
+const QUESTION: &str = "restore nevertheless";
 
 /// Write the first node of a new cluster from a backup.
 ///
@@ -23,12 +28,15 @@ pub(crate) struct Args {
     /// Its data directory, which must be new or empty [default: yakt-data/node-ID]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
+    /// Confirm without a question, if the service would issue its counters again
+    #[arg(short = 'y', long)]
+    yes: bool,
     #[command(flatten)]
     tokens: TokenFlags,
 }
 
 pub(in crate::cli) async fn run<S: Extension>(
-    Args { file, id, data, tokens }: Args,
+    Args { file, id, data, yes, tokens }: Args,
 ) -> Result<(), Failure> {
     if file.is_dir() {
         let hint = format!(
@@ -41,6 +49,13 @@ pub(in crate::cli) async fn run<S: Extension>(
     let backup = read_backup(&file)?;
     let backup = if tokens.keep_tokens { backup.keeping_tokens() } else { backup };
     let state = runnable(named(&file, "standard input"), backup.state::<S::Machine>())?;
+    if let Ok(state) = &state
+        && warn_of_counters(named(&file, "standard input"), state)?
+        && !yes
+        && !is_confirmed(QUESTION)?
+    {
+        return Err(format!("nothing was changed; give --yes to {QUESTION}").into());
+    }
     let data = data.unwrap_or_else(|| PathBuf::from(format!("yakt-data/node-{id}")));
     backup.restore(&TokioEnv, &data, id).await.map_err(|error| explain(&data, error))?;
     owner::note(&data)?;
@@ -53,7 +68,7 @@ pub(in crate::cli) async fn run<S: Extension>(
         Ok(state) => {
             print::result(format_args!(
                 "Start it with `{PROGRAM} node -i {id} -a HOST:PORT --data {}`.\n\
-             Then start the other nodes with empty directories and `-e {id}/HOST:PORT`. Do not restore them.",
+             Then start the other nodes with new directories and `-e {id}/HOST:PORT`. Do not restore them.",
                 print::word(&data.to_string())
             ))?;
             if backup.is_secured() {

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{PartitionName, uuids};
-use crate::kraft::metadata::{BrokerId, PartitionId, Timestamp, Uuid};
+use crate::kraft::metadata::{BrokerId, ElectionRule, PartitionId, Timestamp, Uuid};
 
 /// A request for unclean elections.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -99,4 +99,23 @@ pub struct ElectedLeader {
     pub waiting: bool,
     /// The compared logs, or the reason why there is no leader, for people.
     pub detail: String,
+}
+
+/// Chooses the rule for elections after crashes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples(json!({ "rule": "kafka" })))]
+#[non_exhaustive]
+pub struct AlterElectionRuleRequest {
+    /// The new rule.
+    pub rule: ElectionRule,
+}
+
+/// Gives up the changes that a broker has, and that the nodes have lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples(json!({ "brokerId": 2 })))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct DismissBrokerRequest {
+    /// The broker.
+    pub broker_id: BrokerId,
 }

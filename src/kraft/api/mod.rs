@@ -36,7 +36,8 @@ pub use self::broker::{
     HeartbeatAnswer, HeartbeatRequest, RegisterBrokerRequest, UpdateBrokerRequest,
 };
 pub use self::election::{
-    ElectedLeader, UncleanElectionAnswer, UncleanElectionRequest, WantedLeader,
+    AlterElectionRuleRequest, DismissBrokerRequest, ElectedLeader, UncleanElectionAnswer,
+    UncleanElectionRequest, WantedLeader,
 };
 pub(crate) use self::healing::HEAL_AFTER_MS;
 pub use self::healing::{AlterHealingRequest, HealingFinding, HealingStatus};
@@ -67,7 +68,7 @@ pub(crate) use self::stop::ROLL_CALL_LIMIT;
 pub use self::stop::{StopAnswer, StopQuestion};
 pub use self::topic::{CreatePartitionsRequest, CreateTopicRequest};
 pub use crate::kraft::metadata::{ChangedValue, HistoryEntry, HistoryPage, HistoryQuery};
-pub use crate::kraft::metadata::{JobAction, JobScope, JobState};
+pub use crate::kraft::metadata::{ElectionRule, JobAction, JobScope, JobState};
 
 fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
     *number == T::default()

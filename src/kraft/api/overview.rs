@@ -5,7 +5,7 @@ use utoipa::ToSchema;
 
 use super::{KafkaMigration, is_zero};
 use crate::kraft::metadata::{
-    BrokerId, PartitionId, PartitionKey, RackId, Timestamp, TopicName, Uuid,
+    BrokerId, ElectionRule, PartitionId, PartitionKey, RackId, Timestamp, TopicName, Uuid,
 };
 
 /// Largest number of moves, and of stuck partitions, in a [`MovePlan`].
@@ -39,7 +39,8 @@ pub struct Health {
     #[serde(default)]
     pub below_min_isr: usize,
     /// The `min.insync.replicas` that `belowMinIsr` uses where the cluster stores none. The files of
-    /// Kafka's brokers may have another. Absent outside Kafka mode, and with a default for all brokers.
+    /// Kafka's brokers may have another. Absent outside Kafka mode, with a default for all brokers, and
+    /// if the nodes have read all files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assumed_min_isr: Option<usize>,
     /// Partitions that their first replica does not lead.
@@ -49,6 +50,9 @@ pub struct Health {
     /// The Kafka brokers that have not returned since a restore or a recovery. Absent if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub awaited_brokers: Vec<BrokerId>,
+    /// The rule for elections after crashes. Absent outside Kafka mode.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub election_rule: Option<ElectionRule>,
     /// The problems of Kafka mode and of jobs, at most 20 of each kind. Absent if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<KafkaProblem>,

@@ -160,16 +160,10 @@ pub struct PartitionName {
 }
 
 /// A request to move a partition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(examples(json!({
-    "topicUUID": "01980a3e-52d1-7c1e-b0a4-3f6f5a1d2c77",
-    "partitionId": 0,
-    "replicas": [4, 5, 6]
-})))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReassignPartitionRequest {
     /// The topic.
-    #[schema(value_type = Uuid)]
     #[serde(rename = "topicUUID", deserialize_with = "uuids::one")]
     pub topic: Uuid,
     /// The partition.

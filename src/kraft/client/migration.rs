@@ -32,7 +32,8 @@ impl<E: Env> Client<E> {
     }
 
     /// Confirms that the processes of these controllers and brokers have ended, so that a takeover
-    /// stops waiting for them. A false confirmation can allow a second leader, or lose messages.
+    /// stops waiting for them. The nodes refuse if they reach one. A false confirmation that they cannot
+    /// detect can allow a second leader, or lose messages.
     ///
     /// # Errors
     ///

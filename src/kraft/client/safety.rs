@@ -1,11 +1,14 @@
-//! The calls that prevent harm: the question whether brokers can stop, and the guard rails.
+//! The calls that prevent harm: the question whether brokers can stop, the guard rails, and the
+//! decisions about a possible loss.
 
 use std::time::Duration;
 
 use super::{Client, ClientError};
 use crate::env::{Env, rt};
-use crate::kraft::api::{ROLL_CALL_LIMIT, StopAnswer, StopQuestion};
-use crate::kraft::metadata::{GuardRails, GuardRailsChange};
+use crate::kraft::api::{
+    AlterElectionRuleRequest, DismissBrokerRequest, ROLL_CALL_LIMIT, StopAnswer, StopQuestion,
+};
+use crate::kraft::metadata::{BrokerId, ElectionRule, GuardRails, GuardRailsChange};
 
 /// Pause before the question is repeated.
 const QUESTION_PAUSE: Duration = Duration::from_secs(1);
@@ -79,5 +82,23 @@ impl<E: Env> Client<E> {
     /// See [`ClientError`].
     pub async fn alter_guard_rails(&self, change: &GuardRailsChange) -> Result<(), ClientError> {
         self.change("/alter_guard_rails", change).await
+    }
+
+    /// Chooses the rule for elections after crashes.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn alter_election_rule(&self, rule: ElectionRule) -> Result<(), ClientError> {
+        self.change("/alter_election_rule", &AlterElectionRuleRequest { rule }).await
+    }
+
+    /// Gives up the changes that a broker has, and that the nodes have lost.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn dismiss_broker(&self, broker_id: BrokerId) -> Result<(), ClientError> {
+        self.change("/dismiss_broker", &DismissBrokerRequest { broker_id }).await
     }
 }

@@ -116,7 +116,10 @@ pub(super) async fn elect_unclean_leaders<E: Env>(
             let partitions = total - earlier;
             tracing::warn!(partitions, "unclean elections chose replicas that may lack records");
         }
-        let position = Some(image.state.next_offset());
+        // Another rule, or the dismissal of a witness, writes no record.
+        let state = &image.state;
+        let position =
+            Some((state.next_offset(), state.election_rule(), state.witnesses().count()));
         if searched == position {
             continue;
         }

@@ -37,7 +37,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::comparison::{Comparer, Comparison};
 #[cfg(feature = "kafka")]
-pub(crate) use self::comparison::{Gap, LogQuestion, LogReader};
+pub(crate) use self::comparison::{Gap, LogQuestion, LogReader, OPENING_LIMIT};
 pub(crate) use self::elections::elect_preferred_leaders;
 use self::patience::patiently;
 use self::roll_call::Beats;
@@ -441,7 +441,12 @@ impl<E: Env> Controller<E> {
                 // delayed heartbeat. Unfencing could give partitions to a stopped broker.
                 return dismiss().await;
             }
-            self.sessions(term, |sessions| sessions.renew(broker, now, heartbeat.metadata_offset));
+            // Only Kafka's brokers must follow the metadata to be of use.
+            let end = image.state.kafka().map(|_| image.state.next_offset());
+            self.sessions(term, |sessions| {
+                sessions.renew(broker, now, heartbeat.metadata_offset);
+                sessions.count_if_current(broker, now, end);
+            });
             if self.sessions(term, |sessions| sessions.is_noted(broker, now)) {
                 if self.clear_note(node, term, broker).await {
                     continue;

@@ -2,7 +2,7 @@
 //!
 //! A dead broker stays active until its session ends. Its silence proves nothing either, because a new
 //! leader begins to count it anew. So the leader counts heartbeats, and the caller compares two counts
-//! of one term.
+//! of one term. The heartbeats of a Kafka broker count only while it keeps up with the metadata.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -53,6 +53,10 @@ struct Session<I> {
     noted: Duration,
     /// The number of heartbeats that the broker has sent to this leader.
     beats: u64,
+    /// The number of those in which it had reached `target`.
+    current_beats: u64,
+    /// The end of the metadata at its last such heartbeat.
+    target: Option<RecordOffset>,
     /// Whether the leader has proposed to fence the broker for its silence, and no heartbeat has
     /// found it fenced since.
     is_lapsed: bool,
@@ -138,6 +142,8 @@ impl<I: openraft::Instant> Sessions<I> {
             inherited,
             noted: inherited,
             beats: 0,
+            current_beats: 0,
+            target: None,
             is_lapsed: false,
             is_returning: false,
             applied: None,
@@ -161,8 +167,22 @@ impl<I: openraft::Instant> Sessions<I> {
         session.applied = applied.map(|applied| applied.max(session.applied.unwrap_or(applied)));
     }
 
+    /// Counts the last heartbeat, if the broker keeps up with the metadata, which ends at `end`.
+    pub(super) fn count_if_current(
+        &mut self,
+        broker: Incarnation,
+        now: I,
+        end: Option<RecordOffset>,
+    ) {
+        let session = self.session(broker, now);
+        session.target = session.target.or(end);
+        if session.applied.is_none_or(|applied| Some(applied) >= session.target) {
+            (session.current_beats, session.target) = (session.current_beats + 1, end);
+        }
+    }
+
     pub(super) fn beats(&self) -> Beats {
-        self.by_broker.iter().map(|(id, it)| ((*id, it.epoch), it.beats)).collect()
+        self.by_broker.iter().map(|(id, it)| ((*id, it.epoch), it.current_beats)).collect()
     }
 
     /// Whether the broker was silent for `timeout`, or was told to stop.

@@ -12,7 +12,7 @@ use utoipa::openapi::RefOr;
 use super::{
     broker_work, brokers, configs, console, features, guard_rails, healing, history, jobs, kafka,
     later_fields, metrics, mgmt, migration, openapi, overview, partition_list, partitions,
-    problems, producers, repair, roles, scram, sessions, stop, topics, watch,
+    problems, producers, repair, risks, roles, scram, sessions, stop, topics, watch,
 };
 use crate::http::cluster_description;
 use crate::http::description;
@@ -74,6 +74,8 @@ use crate::http::description;
         healing::alter,
         configs::alter,
         configs::describe,
+        risks::alter_rule,
+        risks::dismiss,
         guard_rails::alter,
         guard_rails::describe,
         features::update,

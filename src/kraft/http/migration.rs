@@ -172,7 +172,8 @@ pub(super) async fn retire<E: Env>(
 /// Confirm that processes for which a takeover waits have ended
 ///
 /// A controller then gets all records without a proof of the seal, and a broker is fenced.
-/// A false confirmation can allow a second leader, or lose messages.
+/// The leader calls each process first, and refuses if one runs. A false confirmation that it cannot
+/// detect can allow a second leader, or lose messages.
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/confirm_stopped",

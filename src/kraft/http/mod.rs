@@ -18,6 +18,7 @@
 //! | `configs` | `/alter_configs` `/describe_configs` |
 //! | `features` | `/update_feature` `/get_features` |
 //! | `history` | `/get_history` |
+//! | `risks` | `/alter_election_rule` `/dismiss_broker` |
 //! | `guard_rails` | `/alter_guard_rails` `/describe_guard_rails` |
 //! | `kafka` | `/describe_kafka` `/enable_kafka` `/get_delegation_tokens` |
 //! | `migration` | `/take_over_kafka` `/hand_back_kafka` `/retire_signposts` |
@@ -74,6 +75,7 @@ mod problems;
 mod producers;
 mod record;
 mod repair;
+mod risks;
 mod roles;
 mod schema;
 mod scram;
@@ -157,6 +159,8 @@ fn routes<E: Env>(
         ("/get_history", get(history::list::<E>)),
         ("/describe_kafka", get(kafka::describe::<E>)),
         ("/enable_kafka", post(kafka::enable::<E>)),
+        ("/alter_election_rule", post(risks::alter_rule::<E>)),
+        ("/dismiss_broker", post(risks::dismiss::<E>)),
         ("/take_over_kafka", post(migration::take_over::<E>)),
         ("/hand_back_kafka", post(migration::hand_back::<E>)),
         ("/retire_signposts", post(migration::retire::<E>)),

@@ -2,6 +2,8 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
+use serde::Deserialize;
+use utoipa::ToSchema;
 
 use super::answer::answer;
 use super::extract::{Consistency, Query};
@@ -17,9 +19,11 @@ use crate::http::description::{BODY, refusals};
 use crate::http::fields::names_of;
 use crate::http::{Code, Problem};
 use crate::kraft::api::{
-    AlterPartitionRequest, CreatePartitionRequest, ElectLeadersRequest, ReassignPartitionRequest,
+    AlterPartitionRequest, CreatePartitionRequest, ElectLeadersRequest, Replicas, uuids,
 };
-use crate::kraft::metadata::{Fields, PartitionRecord, RejectionCode};
+use crate::kraft::metadata::{
+    Fields, PartitionId, PartitionRecord, ReassignPartition, RejectionCode, Uuid,
+};
 use crate::kraft::service::Service;
 use crate::quote::quoted;
 
@@ -76,6 +80,29 @@ impl RecordRequest for CreatePartitionRequest {
 }
 
 type PartitionBody = Body<CreatePartitionRequest>;
+
+/// A request to move a partition.
+#[derive(Deserialize, ToSchema)]
+#[schema(examples(json!({
+    "topicUUID": "01980a3e-52d1-7c1e-b0a4-3f6f5a1d2c77",
+    "partitionId": 0,
+    "replicas": [4, 5, 6]
+})))]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ReassignBody {
+    /// The topic.
+    #[schema(value_type = Uuid)]
+    #[serde(rename = "topicUUID", deserialize_with = "uuids::one")]
+    topic: Uuid,
+    /// The partition.
+    partition_id: PartitionId,
+    /// The brokers that hold the partition afterwards, the preferred leader first. `null` cancels
+    /// the reassignment in progress.
+    replicas: Option<Replicas>,
+    /// Whether to move it even if that fills a disk, or deletes replicas of an offline partition.
+    /// `false` by default.
+    force: Option<bool>,
+}
 
 /// Create a partition of a topic
 #[cfg_attr(test, utoipa::path(
@@ -162,13 +189,14 @@ pub(super) async fn elect<E: Env>(
 /// Move a partition to other brokers
 ///
 /// The new replicas are added first. When all of them are in sync, the old ones are removed.
+/// In Kafka mode, a move that would leave less than 5% of a disk free is refused, or cancelled later.
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/reassign_partition",
     operation_id = "reassignPartition",
     tag = "partitions",
     params(WriteParams),
-    request_body = inline(ReassignPartitionRequest),
+    request_body = inline(ReassignBody),
     responses(
         (
             status = 200,
@@ -183,7 +211,7 @@ pub(super) async fn reassign<E: Env>(
     request: Request,
 ) -> Result<Response, Problem> {
     let mut write = Incoming::read::<E>(request).await?;
-    let known = names_of::<ReassignPartitionRequest>();
+    let known = names_of::<ReassignBody>();
     write.take_validation(known)?;
     write.reading.respell(&mut write.members, known)?;
     // Without `replicas`, the request cancels. So any other name may be meant as the replicas.
@@ -197,8 +225,9 @@ pub(super) async fn reassign<E: Env>(
         );
         return Err(Problem::new(Code::INVALID_FIELD, detail));
     }
-    let (request, options) = write.finish()?;
-    changed(&service.reassign_partition(request, options).await?)
+    let (ReassignBody { topic, partition_id, replicas, force }, options) = write.finish()?;
+    let change = ReassignPartition { topic, partition_id, replicas: replicas.map(|it| it.0) };
+    changed(&service.reassign_partition(change, force == Some(true), options).await?)
 }
 
 /// List the partitions that are being moved

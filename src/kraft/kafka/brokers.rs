@@ -114,6 +114,7 @@ impl<E: Env> Front<E> {
         };
         match registered.await {
             Ok(broker_epoch) => {
+                self.rebuffs.forget(id);
                 tracing::info!(broker = id, broker_epoch, "registered a Kafka broker");
                 BrokerRegistrationResponse { broker_epoch, ..Default::default() }
             }
@@ -122,6 +123,7 @@ impl<E: Env> Front<E> {
                 if !fault.is_transient() {
                     let text = format_args!("refused to register broker {id}: {}", fault.message);
                     self.warn(Trouble::Registration, text);
+                    self.note_refused_broker(id, &fault.message);
                 }
                 BrokerRegistrationResponse { error: fault.code, ..Default::default() }
             }
@@ -143,11 +145,13 @@ impl<E: Env> Front<E> {
             beat.metadata_offset = Some(next);
             (beat.want_fence, beat.want_shut_down) =
                 (Some(request.want_fence), Some(request.want_shut_down));
-            Ok::<_, Fault>(
-                self.service
-                    .kafka_heartbeat(beat, request.offline_dirs, request.cordoned_dirs)
-                    .await?,
-            )
+            let broker = beat.session();
+            let answer = self
+                .service
+                .kafka_heartbeat(beat, request.offline_dirs, request.cordoned_dirs)
+                .await?;
+            Box::pin(self.note_lag(broker, next)).await;
+            Ok::<_, Fault>(answer)
         };
         match answered.await {
             Ok(answer) => {
@@ -176,6 +180,9 @@ impl<E: Env> Front<E> {
                     let text =
                         format_args!("broker {id} runs, but its registration has ended; {remedy}");
                     self.warn(Trouble::Heartbeat, text);
+                    self.note_refused_broker(id, &format!("its registration has ended; {remedy}"));
+                } else if fault.code == code::CLUSTER_AUTHORIZATION_FAILED {
+                    self.note_refused_broker(request.broker_id, &fault.message);
                 }
                 BrokerHeartbeatResponse { error: fault.code, ..Default::default() }
             }

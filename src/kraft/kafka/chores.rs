@@ -1,4 +1,5 @@
-//! The changes that the leader makes as time passes: no-ops, and the removal of expired tokens.
+//! The changes that the leader makes as time passes: no-ops, the removal of expired tokens, and the
+//! start of eligible leader replicas.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -31,7 +32,8 @@ impl<E: Env> Front<E> {
             rt::race::<E, _, _>(stopped, front.migrate()).await;
         });
         let checks = rt::race::<E, _, _>(self.serve_checks(), Box::pin(self.watch_addresses()));
-        match rt::race::<E, _, _>(self.do_chores(), checks).await {}
+        let chores = rt::race::<E, _, _>(self.do_chores(), Box::pin(self.do_rounds()));
+        match rt::race::<E, _, _>(chores, checks).await {}
     }
 
     /// Followers keep the times too, so that changes of the leader delay nothing.
@@ -67,6 +69,12 @@ impl<E: Env> Front<E> {
             }
             if view.state.kafka().is_some_and(|it| it.security.repeats_users) {
                 change = Some(Command::Idle);
+            }
+            let (state, eligible) = (&view.state, Command::TurnOnEligible);
+            if state.wants_eligible()
+                && state.preview_command(state.last_stamp(), &eligible).is_ok()
+            {
+                change = Some(eligible);
             }
             drop(view);
             // A failed change is still due at the next look.

@@ -1,15 +1,18 @@
-//! Recognises the brokers of another history by their fetches, after a rescue.
+//! Recognises the brokers of another history by their fetches: after a rescue, and after a loss that
+//! the nodes do not know of.
 //!
 //! A refused broker never learns the leader, so every node does this.
 
 use super::fault::Fault;
 use super::front::Front;
-use super::migration::is_rescued;
+use super::migration::{Fit, fit, is_rescued};
 use super::number::{checked, long};
 use super::protocol::quorum::FetchPartition;
 use crate::env::Env;
 use crate::kraft::api::HeartbeatRequest;
-use crate::kraft::metadata::{BrokerId, Command, Divergence, DivergentFetch, Incarnation, State};
+use crate::kraft::metadata::{
+    BrokerId, Command, Divergence, DivergentFetch, Finding, Incarnation, State,
+};
 use crate::kraft::service::WriteOptions;
 use crate::node::Consistency;
 
@@ -23,9 +26,13 @@ fn examine(
     asked: &FetchPartition,
 ) -> Option<(Incarnation, DivergentFetch)> {
     let kafka = state.kafka()?;
-    let rescued = kafka.succession.rescued.filter(|_| state.check_control().is_ok())?;
-    let broker_id: BrokerId = checked(broker)?;
+    let broker_id: BrokerId = checked(broker).filter(|_| state.check_control().is_ok())?;
     let known = &state.broker(&broker_id.into())?.fields;
+    let incarnation = Incarnation { broker_id, broker_epoch: known.broker_epoch };
+    if state.has_lost_records(broker_id) {
+        return (!is_witness(state, broker, asked)).then_some((incarnation, DivergentFetch::Reset));
+    }
+    let rescued = kafka.succession.rescued?;
     let is_refused =
         (1..=long(kafka.first_offset())).contains(&asked.offset) && !is_rescued(state, asked);
     let fetch = match state.divergence(broker_id) {
@@ -42,7 +49,45 @@ fn examine(
         }
         _ => return None,
     };
-    Some((Incarnation { broker_id, broker_epoch: known.broker_epoch }, fetch))
+    Some((incarnation, fetch))
+}
+
+/// Whether the reader's last record is not in the log of `state`.
+pub(super) fn is_beyond(state: &State, asked: &FetchPartition) -> bool {
+    let Some((kafka, last)) = state.kafka().zip(u64::try_from(asked.offset.saturating_sub(1)).ok())
+    else {
+        return false;
+    };
+    // Version 3 gave one epoch to all earlier records, and Kafka's leaders cut theirs.
+    let is_own = |epoch: &i32| {
+        (asked.last_epoch > *epoch || kafka.epochs.at(0) != Some(*epoch))
+            && kafka.succession.taken_at.is_none_or(|it| it.epoch < asked.last_epoch.min(*epoch))
+    };
+    let differs = |epoch: i32| asked.last_epoch > 0 && epoch != asked.last_epoch;
+    last >= state.next_offset().get()
+        || (last >= kafka.first_offset().get()
+            && kafka.epochs.at(last).filter(is_own).is_some_and(differs))
+}
+
+/// Whether the fetch is refused because of a stored loss. Only a dismissed broker may start anew.
+pub(super) fn is_witness(state: &State, broker: i32, asked: &FetchPartition) -> bool {
+    checked(broker).is_some_and(|id| {
+        state.has_lost_records(id) && (asked.offset > 0 || state.witnesses().any(|it| it == id))
+    })
+}
+
+/// The registered broker that sends `asked`, if no restore, rescue or switch explains its records.
+fn find_witness(state: &State, broker: i32, asked: &FetchPartition) -> Option<Incarnation> {
+    let broker_id: BrokerId = checked(broker).filter(|_| is_beyond(state, asked))?;
+    let known = &state.broker(&broker_id.into())?.fields;
+    let is_explained = state.check_control().is_err()
+        || state.is_awaited(broker_id)
+        || state.misses_records(broker_id)
+        || fit(state, asked) != Fit::Continues
+        || is_rescued(state, asked);
+    (!known.is_closed() && !is_explained)
+        .then_some(Incarnation { broker_id, broker_epoch: known.broker_epoch })
+        .filter(|it| state.can_note(*it))
 }
 
 /// Whether the broker must get no metadata yet. Otherwise it could cut its logs before the dispute.
@@ -57,10 +102,27 @@ impl<E: Env> Front<E> {
         broker: i32,
         asked: &FetchPartition,
     ) -> Result<(), Fault> {
-        if self.service.node().image().and_then(|it| examine(&it.state, broker, asked)).is_none() {
+        let is_news = |state: &State| {
+            examine(state, broker, asked).is_some() || find_witness(state, broker, asked).is_some()
+        };
+        if !self.service.node().image().is_some_and(|it| is_news(&it.state)) {
             return Ok(());
         }
+        // The broker had its records before this read, so a mere lag of this node explains nothing.
         let view = self.service.read(Consistency::Linearizable).await?;
+        if let Some(witness) = find_witness(&view.state, broker, asked) {
+            drop(view);
+            tracing::error!(
+                broker,
+                "a broker has committed records that the nodes have lost; see `yakt health`"
+            );
+            let change = Command::NoteBroker(witness, Finding::Ahead);
+            return Ok(self
+                .service
+                .write_for_kafka(&change, WriteOptions::default())
+                .await
+                .map(drop)?);
+        }
         let Some((broker, fetch)) = examine(&view.state, broker, asked) else { return Ok(()) };
         let is_known = view.state.divergence(broker.broker_id) == Some(Divergence::Refused);
         let is_active =

@@ -23,9 +23,11 @@ impl<E: Env> Front<E> {
         };
     }
 
-    /// Adds the warnings to those of the node.
-    pub(super) fn report_expiries(&self) {
-        let expiries = Arc::clone(&self.expiries);
+    /// Adds the warnings about certificates and refused callers to those of the node.
+    pub(super) fn report_callers(&self) {
+        let (expiries, rebuffs) = (Arc::clone(&self.expiries), Arc::clone(&self.rebuffs));
+        let counted = Arc::clone(&rebuffs);
+        self.service.node().add_metrics(move |scrape, _| counted.add_metrics(scrape));
         self.service.node().protection().further_warnings.get_or_init(|| {
             Box::new(move || {
                 let mut expiries = expiries.lock();
@@ -36,7 +38,8 @@ impl<E: Env> Front<E> {
                          fenced; see \"Renew a certificate\" in docs/operations/secure.md"
                     )
                 };
-                expiries.iter().map(describe).collect()
+                let refused = rebuffs.recent(rt::now::<E>()).into_iter().map(|it| it.0);
+                expiries.iter().map(describe).chain(refused).collect()
             })
         });
     }

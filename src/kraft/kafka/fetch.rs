@@ -1,13 +1,13 @@
 //! `Fetch`: the records of `__cluster_metadata` (KIP-595).
 //!
 //! Records come from the state's log in memory, or from the [archive](super::archive). Applied
-//! records never diverge, so only the epochs of Kafka's own leaders are checked. Logs of another
-//! history are recognised by their offsets instead: see [`KafkaMode::first_offset`].
+//! records never diverge, so only the records of Kafka's own leaders are ever cut. Logs of another
+//! history are refused: see [`KafkaMode::first_offset`] and [`divergence`](super::divergence).
 
 use std::time::Duration;
 
 use super::archive::{Borrowed, Budget, Found};
-use super::divergence::awaits_reset_note;
+use super::divergence::{awaits_reset_note, is_beyond, is_witness};
 use super::encoder;
 use super::front::{Front, Trouble};
 use super::leadership::Leadership;
@@ -79,10 +79,10 @@ impl<E: Env> Front<E> {
             return false;
         };
         let claimed = quoted(claimed);
-        let text = format_args!(
-            "broker {broker} was formatted with the cluster id {claimed}, but this cluster has {actual}"
-        );
-        self.warn(Trouble::Fetch, text);
+        let text =
+            format!("was formatted with the cluster id {claimed}, but this cluster has {actual}");
+        self.warn(Trouble::Fetch, format_args!("broker {broker} {text}"));
+        self.note_refused_broker(broker, &format!("it {text}"));
         true
     }
 
@@ -91,6 +91,9 @@ impl<E: Env> Front<E> {
         let wait = Duration::from_millis(request.max_wait_ms.max(0).unsigned_abs().into());
         let deadline = rt::now::<E>() + wait.min(WAIT_MAX);
         if let Err(fault) = self.authorize_here(call, acl::CLUSTER_ACTION) {
+            if fault.code == code::CLUSTER_AUTHORIZATION_FAILED {
+                self.note_refused_broker(request.replica.id, &fault.message);
+            }
             // A broker repeats a refused fetch immediately.
             rt::sleep::<E>(wait.min(WAIT_MAX)).await;
             return refused(fault.code);
@@ -202,6 +205,7 @@ impl<E: Env> Front<E> {
                 "broker {broker} has the id of node {node}; brokers and controllers need different ids"
             );
             self.warn(Trouble::Registration, text);
+            self.note_refused_broker(broker, &format!("it has the id of node {node}"));
             return (leaderless(code::INVALID_REGISTRATION, asked), Next::Wait);
         }
         let first = state.kafka().map_or(end, KafkaMode::first_offset);
@@ -212,12 +216,14 @@ impl<E: Env> Front<E> {
             return (leaderless(code::NOT_LEADER_OR_FOLLOWER, asked), Next::Wait);
         }
         let fit = fit(state, asked);
-        let is_ahead = |from: &RecordOffset| {
-            *from > end && fit == Fit::Continues && now.refusal(asked.leader_epoch).is_none()
-        };
-        let Some(from) = from.filter(|from| !is_ahead(from)) else {
+        let is_ahead = fit == Fit::Continues
+            && now.refusal(asked.leader_epoch).is_none()
+            && is_beyond(state, asked);
+        let Some(from) = from.filter(|_| !is_ahead && !is_witness(state, broker, asked)) else {
             // A snapshot would make this broker delete the topics that only its own history has.
-            self.warn(Trouble::Fetch, format_args!("broker {broker} {}", lost_history(state)));
+            let text = lost_history(state, asked);
+            self.warn(Trouble::Fetch, format_args!("broker {broker} {text}"));
+            self.note_refused_broker(broker, &format!("it {text}"));
             return (leaderless(code::OFFSET_OUT_OF_RANGE, asked), Next::Wait);
         };
         let answer = FetchedPartition { leader: now.current(), ..FetchedPartition::default() };
@@ -336,8 +342,11 @@ impl<E: Env> Front<E> {
 }
 
 /// The trouble of a broker whose log has records that `state` lacks, and its remedy.
-fn lost_history(state: &State) -> &'static str {
-    if state.kafka().is_some_and(|kafka| kafka.succession.rescued.is_some()) {
+fn lost_history(state: &State, asked: &FetchPartition) -> &'static str {
+    if state.kafka().is_some_and(|it| asked.offset > long(it.first_offset())) {
+        "has records that this cluster lacks; keep its folder __cluster_metadata-0, and see \
+         `yakt health`"
+    } else if state.kafka().is_some_and(|kafka| kafka.succession.rescued.is_some()) {
         "has newer metadata than the rescue had; repeat `yakt kafka import` with --again and \
          all folders, as docs/kafka/rescue.md describes"
     } else {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures_util::StreamExt;
@@ -12,8 +13,10 @@ use super::KafkaOptions;
 use super::archive::Archive;
 use super::buckets::Buckets;
 use super::fault::Fault;
+use super::lags::Lags;
 use super::leadership::Leadership;
 use super::observers::Observers;
+use super::rebuffs::{Rebuffed, Rebuffs};
 use super::sight::Sight;
 use super::sight::inquiry::Inquiry;
 use super::sight::reach::Reach;
@@ -60,6 +63,8 @@ pub(super) struct Front<E: Env> {
     pub(super) own: KafkaController,
     pub(super) observers: Observers<E>,
     pub(super) expiries: Expiries<E>,
+    pub(super) lags: Arc<Lags<rt::Instant<E>>>,
+    pub(super) rebuffs: Arc<Rebuffs<rt::Instant<E>>>,
     pub(super) voters: Voters<E>,
     pub(super) strays: Strays<rt::Instant<E>>,
     pub(super) archive: Archive<E>,
@@ -91,6 +96,8 @@ impl<E: Env> Front<E> {
         Self {
             archive: Archive::of(service.node()),
             expiries: Arc::default(),
+            lags: Arc::default(),
+            rebuffs: Arc::default(),
             voters: Voters::default(),
             strays: Strays::default(),
             sight: Mutex::default(),
@@ -116,6 +123,19 @@ impl<E: Env> Front<E> {
         if let Some(omitted_lines) = noted {
             tracing::warn!(target: "yakt::audit", caller, address, reason, omitted_lines, "refused a Kafka client");
         }
+    }
+
+    /// Like [`log_refusal`](Self::log_refusal), for a caller that could not sign in.
+    pub(super) fn note_failed_handshake(&self, caller: &str, address: &str, reason: &str) {
+        let host = address
+            .parse::<SocketAddr>()
+            .map_or_else(|_| address.to_owned(), |it| it.ip().to_string());
+        self.rebuffs.note(Rebuffed::Handshake(host), reason, rt::now::<E>());
+        self.log_refusal(caller, address, reason);
+    }
+
+    pub(super) fn note_refused_broker(&self, broker: i32, reason: &str) {
+        self.rebuffs.note(Rebuffed::Broker(broker), reason, rt::now::<E>());
     }
 
     /// Logs a warning, unless `trouble` has had one recently.

@@ -20,7 +20,8 @@
 //! | `migration`, `sight` | the move from and to Kafka's controllers; the leader's news of them |
 //! | `reach` | tries the addresses of the nodes, and passes on a lead that no broker reaches |
 //! | `introduction`, `dead_end` | tells a reader the leader's address; sends it elsewhere |
-//! | `logs` | asks brokers for the sizes and the ends of their logs |
+//! | `logs`, `log_ends`, `rounds` | ask brokers for the sizes and the ends of their logs; test that in advance |
+//! | `lags`, `laggards`, `rebuffs`, `divergence` | the brokers that lag, that are refused, or that have other records |
 //! | `archive` | the records on the disk |
 //! | `voters`, `strays` | the progress of the nodes; the brokers that no longer fetch |
 //! | `render`, `encoder`, `fault`, `number` | Kafka's form of records, errors and numbers |
@@ -67,6 +68,8 @@ mod handling;
 #[cfg(feature = "inspect")]
 pub mod inspect;
 mod introduction;
+mod laggards;
+mod lags;
 mod leadership;
 mod log_ends;
 mod logs;
@@ -81,9 +84,11 @@ mod properties;
 pub mod protocol;
 mod quorum;
 mod reach;
+mod rebuffs;
 mod release;
 mod render;
 mod rights;
+mod rounds;
 mod security;
 mod server;
 mod session;
@@ -266,7 +271,8 @@ pub async fn run<E: Env>(
     let front = Arc::new(Front::new(service, options, own));
     let is_local = kafka.local_addr().is_ok_and(|addr| node.env().is_loopback(&addr));
     node.protection().describe(|posture| posture.kafka = Some(front.port(!is_local)));
-    front.report_expiries();
+    front.report_callers();
+    front.report_lags();
     front.service.planner().reach_brokers_by(Arc::<Front<E>>::downgrade(&front));
     front.service.comparer().read_by(Arc::<Front<E>>::downgrade(&front));
     let working = rt::race::<E, _, _>(server::serve(&front, kafka), front.do_duties());

@@ -221,28 +221,35 @@ impl<E: Env> Front<E> {
     ) -> AlterPartitionReassignmentsResponse {
         let (view, allows_other_factor) =
             (&self.read_for(call, acl::ALTER).await, request.allows_other_factor);
-        let topics = request
-            .topics
-            .into_iter()
-            .map(|it| (Arc::<str>::from(it.name), it.partitions))
-            .collect();
-        let results = each_in_groups(topics, |name: Arc<str>, wish: Move| async move {
-            let moved = async {
-                let (topic, partition_id) = find(&view.clone()?.state, &name, wish.index)?;
-                let change = ReassignPartition {
-                    topic,
-                    partition_id,
-                    replicas: wish.replicas.as_deref().map(replicas).transpose()?,
-                };
-                let change = if allows_other_factor {
-                    Command::Trusted(Change::ReassignPartition(change))
-                } else {
-                    Command::ReassignEqually(change)
-                };
-                self.write(change, false).await
-            };
-            partition_result(wish.index, moved.await)
+        let mut commands = Vec::new();
+        // Returns the place of the item's command.
+        let mut add = |name: &str, wish: &Move| -> Result<usize, Fault> {
+            let (topic, partition_id) = find(&view.clone()?.state, name, wish.index)?;
+            let replicas = wish.replicas.as_deref().map(replicas).transpose()?;
+            let change = ReassignPartition { topic, partition_id, replicas };
+            commands.push(if allows_other_factor {
+                Command::Trusted(Change::ReassignPartition(change))
+            } else {
+                Command::ReassignEqually(change)
+            });
+            Ok(commands.len() - 1)
+        };
+        let topics = request.topics.into_iter().map(|it| {
+            let items = it.partitions.iter().map(|wish| (wish.index, add(&it.name, wish)));
+            let items: Vec<_> = items.collect();
+            (Arc::<str>::from(it.name), items)
         });
+        let topics = topics.collect();
+        let admission = &Box::pin(self.service.admit_moves(commands)).await.map_err(Fault::from);
+        let results =
+            each_in_groups(topics, |_, (index, place): (i32, Result<usize, Fault>)| async move {
+                let moved = async {
+                    let place = place?;
+                    self.write(admission.as_ref().map_err(Fault::clone)?.command(place)?, false)
+                        .await
+                };
+                partition_result(index, moved.await)
+            });
         let topics = results
             .await
             .into_iter()

@@ -93,14 +93,20 @@ pub(super) async fn serve<E: Env>(front: &Arc<Front<E>>, listener: E::Listener) 
             let answering = async {
                 match answer_all(&front, stream, &client, &large).await {
                     Ok(()) => {}
-                    Err(Closed::Unknown(reason)) => front.log_refusal("unknown", &client, &reason),
+                    Err(Closed::Unknown(reason)) => {
+                        front.note_failed_handshake("unknown", &client, &reason);
+                    }
                     Err(Closed::Broken(error))
                         if matches!(
                             error.kind(),
                             io::ErrorKind::InvalidData | io::ErrorKind::PermissionDenied
                         ) =>
                     {
-                        front.log_refusal("unknown", &client, &format!("TLS failed: {error}"));
+                        front.note_failed_handshake(
+                            "unknown",
+                            &client,
+                            &format!("TLS failed: {error}"),
+                        );
                     }
                     Err(Closed::Broken(error)) => {
                         tracing::debug!(%error, "a Kafka connection broke");

@@ -46,7 +46,7 @@ impl<E: Env> Front<E> {
             _ => (code::ILLEGAL_SASL_STATE, "it begins SASL twice"),
         };
         *sasl = Sasl::Failed;
-        self.log_refusal("unknown", call.host, reason);
+        self.note_failed_handshake("unknown", call.host, reason);
         SaslHandshakeResponse { error, mechanisms }
     }
 
@@ -63,7 +63,11 @@ impl<E: Env> Front<E> {
         match step {
             Ok((after, text)) => (*call.session.sasl.lock(), response.bytes) = (after, text.into()),
             Err(fault) => {
-                self.log_refusal(user.as_deref().unwrap_or("unknown"), call.host, &fault.message);
+                self.note_failed_handshake(
+                    user.as_deref().unwrap_or("unknown"),
+                    call.host,
+                    &fault.message,
+                );
                 rt::sleep::<E>(FAILURE_DELAY).await;
             }
         }

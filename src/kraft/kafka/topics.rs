@@ -224,6 +224,10 @@ impl<E: Env> Front<E> {
         call: &Call<'_>,
         meter: &Meter<'_, E>,
     ) -> Result<CreatedTopic, Fault> {
+        self.lead()?;
+        if topic.assignments.is_empty() {
+            self.service.await_defaults(topic.partitions < 0, topic.replication_factor < 0).await;
+        }
         let mut view = self.lead()?;
         // A deposed leader may still have a topic that was deleted.
         if view.state.topic_by_name(&topic.name).is_some() {

@@ -49,6 +49,11 @@ impl State {
         decide(self, now, command).map(|decision| released(decision.into_answer(), now))
     }
 
+    /// Whether the active version has `command`.
+    pub(crate) fn knows(&self, command: &Command) -> bool {
+        command.version() <= self.rules.0
+    }
+
     /// Begins to turn Kafka mode on. The search for obstacles reads the whole state, in parts.
     fn begin_enabling(
         &mut self,
@@ -203,6 +208,10 @@ impl Extension<State> for Command {
             Self::Job(change) => change.version(),
             Self::Switch { step, .. } => step.version(),
             Self::InstallLeaders(_) | Self::NoteDivergence(..) | Self::NoteUnreached(_) => 4,
+            Self::NoteBroker(..)
+            | Self::TurnOnEligible
+            | Self::SetElectionRule(_)
+            | Self::DismissBroker(_) => 5,
         }
     }
 

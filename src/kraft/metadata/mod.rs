@@ -84,7 +84,7 @@ pub(crate) use self::command::{
     BrokerChange, Fact, Inherited, Original, Parcel, PartitionChange, Piece, Signed,
 };
 pub(crate) use self::command::{Claim, Fallbacks, Harm, KafkaVoter, Position};
-pub use self::command::{Incarnation, JobAction, JobScope, LeaderChoice};
+pub use self::command::{ElectionRule, Incarnation, JobAction, JobScope, LeaderChoice};
 pub(crate) use self::config::{ConfigDescription, ConfigSource};
 pub(crate) use self::config::{check_metrics_request, is_secret, stored_number};
 pub(crate) use self::feature::{KRAFT_VERSION, METADATA_VERSION, level};
@@ -131,17 +131,17 @@ pub(crate) mod internal {
         UnregisterBroker, UpdateBroker, UpdateFeature,
     };
     pub use super::command::{
-        ChosenLeader, ChosenLeaders, Command, DivergentFetch, ElectionCause, HealChange,
-        HealSettings, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaResource, LogEnd,
-        ReplicaDirectory, Revival, ScopedGoal, Switch, TokenPeriod,
+        BrokerFile, ChosenLeader, ChosenLeaders, Command, DivergentFetch, ElectionCause, Finding,
+        HealChange, HealSettings, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaResource,
+        LogEnd, ReplicaDirectory, Revival, ScopedGoal, Switch, TokenPeriod,
     };
     pub use super::config::{ConfigDefinition, ConfigType, config_definition, config_definitions};
     pub use super::feature::FEATURES;
     pub use super::record::{Acl, ClientResource, QuotaEntity, ScramKeys};
     pub use super::rejection::RejectionCode;
-    #[cfg(feature = "inspect")]
-    pub use super::state::unrecorded::Unrecorded;
     pub use super::state::{Phase, State};
+    #[cfg(feature = "inspect")]
+    pub use super::state::{Standing, unrecorded::Unrecorded};
     pub use super::value::{ResourceName, SnapshotKind};
     pub use super::view::{Audience, Batch, Changes, Deleted, DeletedBroker};
 }

@@ -24,6 +24,12 @@ impl Rejection {
         Self { code, message: message.into() }
     }
 
+    /// Says that the changes named `what` wait until an operator has dismissed `witness`.
+    pub(crate) fn held(code: RejectionCode, what: &str, witness: &str) -> Self {
+        let loss = format!("the nodes have lost changes that are known to {witness}");
+        Self::new(code, format!("{what} are held, because {loss}; see `yakt health`"))
+    }
+
     /// The kind of the reason.
     pub const fn kind(&self) -> RejectionKind {
         self.code.kind()

@@ -105,7 +105,7 @@ impl State {
             + brokers.all().map(|broker| stored_broker_bytes(&broker.fields)).sum::<usize>()
             + brokers.changes().len() * BROKER_CHANGE_BYTES
             + configs.all().map(|config| stored_config_bytes(&config.fields)).sum::<usize>()
-            + self.partitions.marks.len() * MOVED_REPLICA_BYTES
+            + (self.partitions.marks.len() + self.partitions.full_isrs.len()) * MOVED_REPLICA_BYTES
             + self.kafka().map_or(0, |kafka| {
                 let texts =
                     kafka.client_configs().map(|(of, _, it)| of.name().len() + it.as_str().len());
@@ -174,6 +174,10 @@ impl State {
             | Command::NoteSettings(_)
             | Command::NoteSilences(_)
             | Command::NoteUnreached(_)
+            | Command::NoteBroker(..)
+            | Command::TurnOnEligible
+            | Command::SetElectionRule(_)
+            | Command::DismissBroker(_)
             | Command::AlterGuardRails(_)
             | Command::Switch { .. }
             | Command::Enable { .. }

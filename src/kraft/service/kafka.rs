@@ -91,6 +91,7 @@ impl<E: Env> Service<E> {
         change: &Command,
         options: WriteOptions,
     ) -> Result<Record, ServiceError> {
+        self.check_not_held(change)?;
         if options.validate_only {
             self.audit_check(change);
             let state = &self.read(Consistency::Linearizable).await?.state;

@@ -13,6 +13,7 @@
 //! | `plans` | plans for moves, and repairs |
 //! | `health`, `metrics` | the problems and the numbers of the cluster |
 //! | `write`, `signing` | the way of every change into the log, and its author |
+//! | `holds` | the changes that wait after a loss of metadata |
 //! | `stop` | whether brokers can stop |
 //! | `poll` | snapshots and diffs by cluster time |
 //! | `feed`, `selection` | every record, in order |
@@ -40,6 +41,7 @@ mod error;
 mod feed;
 mod healing;
 mod health;
+mod holds;
 mod jobs;
 mod kafka;
 mod metrics;

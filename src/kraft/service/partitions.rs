@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use super::deadline::Deadline;
 use super::{Service, ServiceError, View, WriteOptions};
 use crate::env::Env;
 use crate::http::sharing::step_aside;
 use crate::kraft::api::{
-    AlterPartitionRequest, CreatePartitionRequest, ELECTIONS_MAX, ElectLeadersRequest,
-    ElectionType, ReassignPartitionRequest,
+    AlterPartitionRequest, CreatePartitionRequest, ELECTIONS_MAX, ElectLeadersRequest, ElectionType,
 };
 use crate::kraft::metadata::{
-    AlterPartition, Change, CreatePartition, ElectLeaders, Election, IsrMember, PartitionHealth,
-    PartitionId, ReassignPartition, Record, Timestamp,
+    AlterPartition, Change, Command, CreatePartition, ElectLeaders, Election, IsrMember, JobChange,
+    PartitionHealth, PartitionId, ReassignPartition, Record, Timestamp,
 };
+use crate::node::Consistency;
 
 /// Largest number of partitions that one request examines. This takes some milliseconds.
 const EXAMINED_MAX: usize = 100_000;
@@ -128,22 +129,40 @@ impl<E: Env> Service<E> {
         self.write(change, options).await
     }
 
-    /// Begins to move a partition, or cancels its move.
+    /// Begins to move a partition, or cancels its move. A move that `is_forced` is neither checked nor
+    /// watched.
     ///
     /// # Errors
     ///
     /// See [`ServiceError`].
     pub(crate) async fn reassign_partition(
         &self,
-        request: ReassignPartitionRequest,
+        change: ReassignPartition,
+        is_forced: bool,
         options: WriteOptions,
     ) -> Result<Record, ServiceError> {
-        let change = Change::ReassignPartition(ReassignPartition {
-            topic: request.topic,
-            partition_id: request.partition_id,
-            replicas: request.replicas.map(|replicas| replicas.0),
-        });
-        self.write(change, options).await
+        let (node, deadline) = (self.node(), Deadline::from_now());
+        let command = if is_forced {
+            if change.replicas.is_none() {
+                let reason =
+                    "force: a cancel cannot be forced; send replicas to move the partition";
+                return Err(ServiceError::Invalid(reason.to_owned()));
+            }
+            let forced = Command::Job(JobChange::ForceMove(change.clone()));
+            if !node.read(Consistency::Linearizable, deadline.left()).await?.state.knows(&forced) {
+                return self.write_by(&deadline, Change::ReassignPartition(change), options).await;
+            }
+            forced
+        } else {
+            Command::Plain(Change::ReassignPartition(change))
+        };
+        let admitting = self.admit_moves_by(&deadline, vec![command], options.validate_only);
+        let admission = Box::pin(admitting).await?;
+        match admission.command(0)? {
+            Command::Plain(change) => self.write_by(&deadline, change, options).await,
+            command if options.validate_only => self.write_for_kafka(&command, options).await,
+            command => self.propose(&command, options.idempotency, &deadline).await,
+        }
     }
 
     /// At most `limit` partitions of all topics. The page has fewer, or even none, if very many

@@ -9,9 +9,7 @@ use super::{Service, ServiceError, View};
 use crate::env::{Env, rt};
 use crate::kraft::api::{ROLL_CALL_LIMIT, StopAnswer, StopQuestion};
 use crate::kraft::controller::RollCall;
-use crate::kraft::metadata::{
-    BrokerId, Fallbacks, Forecast, RecordOffset, Rejection, RejectionCode, State,
-};
+use crate::kraft::metadata::{BrokerId, Forecast, RecordOffset, Rejection, RejectionCode, State};
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
 
 /// Pause between two requests for the leader's counts of heartbeats.
@@ -21,7 +19,8 @@ const ROLL_CALL_PAUSE: Duration = Duration::from_millis(200);
 #[derive(Clone, PartialEq)]
 struct Basis {
     offset: RecordOffset,
-    fallbacks: Fallbacks,
+    /// The minimum of each broker. It can change without a record.
+    minimums: Vec<usize>,
     named: BTreeSet<BrokerId>,
     silent: BTreeSet<BrokerId>,
 }
@@ -83,16 +82,23 @@ impl<E: Env> Service<E> {
             let message = format!("there is no broker {id}");
             return Err(Rejection::new(RejectionCode::UnknownBroker, message).into());
         }
+        let lagging = state.lagging_brokers().map(|(id, _)| id);
         silent.extend(
-            awaited_brokers(state).chain(state.diverged_brokers()).filter(|id| !named.contains(id)),
+            awaited_brokers(state)
+                .chain(state.diverged_brokers())
+                .chain(lagging)
+                .filter(|id| !named.contains(id)),
         );
         let stuck: Vec<_> = state
             .diverged_brokers()
             .filter(|id| named.contains(id) && state.partitions_led_by(*id) > 0)
             .collect();
         let silent_brokers: Vec<_> = silent.iter().copied().collect();
-        let (offset, fallbacks) = (state.next_offset(), state.fallbacks().clone());
-        let found = self.forecast(view.clone(), Basis { offset, fallbacks, named, silent }).await?;
+        let minimums =
+            state.brokers().map(|it| state.broker_min_isr(it.fields.broker_id)).collect();
+        let found = self
+            .forecast(view.clone(), Basis { offset: state.next_offset(), minimums, named, silent })
+            .await?;
         let Forecast { offline, below_min_isr, unavoidable, partitions, uses_default } = found;
         let accepted = if question.accept_unavoidable { unavoidable } else { 0 };
         let assumed_min_isr = state.assumed_min_isr().filter(|_| uses_default);
@@ -131,8 +137,15 @@ fn warnings(
     assumed_min_isr: Option<usize>,
 ) -> Vec<String> {
     let silent = silent.iter().map(|id| {
-        let trouble =
-            if state.has_diverged(*id) { "gets no metadata" } else { "sends no heartbeat" };
+        let trouble = match state.lag_of(*id) {
+            _ if state.has_diverged(*id) => "gets no metadata".to_owned(),
+            Some("") => "lags behind the metadata".to_owned(),
+            Some(cause) => format!("lags behind the metadata ({cause})"),
+            None if state.kafka().is_some() => {
+                "sends no heartbeat or lags behind the metadata".to_owned()
+            }
+            None => "sends no heartbeat".to_owned(),
+        };
         format!("broker {id} {trouble}, and counts as dead")
     });
     let stuck = stuck.iter().map(|id| {

@@ -57,6 +57,7 @@ impl<E: Env> Service<E> {
         options: WriteOptions,
     ) -> Result<Record, ServiceError> {
         let node = self.node();
+        self.check_not_held(command)?;
         if options.validate_only {
             self.audit_check(command);
             let view = Box::pin(node.read(Consistency::Linearizable, deadline.left())).await?;

@@ -26,7 +26,7 @@ pub(in crate::node) struct Report {
     differs: bool,
     /// The last index that some program is known to have applied.
     pub(super) applied: u64,
-    checkpoints: Checkpoints,
+    pub(super) checkpoints: Checkpoints,
     /// It follows the other fields without a tag, if it exists.
     #[serde(skip)]
     pub(in crate::node) readiness: Option<Readiness>,
@@ -56,7 +56,7 @@ impl Report {
 }
 
 impl<E: Env> Member<E> {
-    fn report(&self) -> Report {
+    pub(super) fn report(&self) -> Report {
         let health = self.log.health();
         let (applied, faults) = (self.machine_applied(), health.faults().clone());
         Report {
@@ -76,7 +76,12 @@ impl<E: Env> Member<E> {
         self.active_version().format >= Version::FORMAT_GUARDED
     }
 
-    async fn ask_for_report(&self, node: NodeId, peer: &Peer, limit: Duration) -> Option<Report> {
+    pub(super) async fn ask_for_report(
+        &self,
+        node: NodeId,
+        peer: &Peer,
+        limit: Duration,
+    ) -> Option<Report> {
         match self.network.control(node, peer).call(Request::MachineReport, limit).await {
             Ok(Response::Service(bytes)) => Report::decode(&bytes).ok(),
             _ => None,
@@ -113,10 +118,19 @@ impl<E: Env> Member<E> {
         }
     }
 
-    /// Compares this node with the others in `reports`.
-    pub(in crate::node) async fn compare_results(&self, reports: &BTreeMap<NodeId, Report>) {
-        let (health, members, own) =
-            (self.log.health(), self.last_membership(), &reports[&self.id()].checkpoints);
+    /// The last index at which a majority in `reports` has this node's state.
+    #[expect(clippy::redundant_closure_for_method_calls, reason = "the method has one lifetime")]
+    pub(super) fn agreed(&self, reports: &BTreeMap<NodeId, Report>) -> Option<u64> {
+        self.judge(reports, |comparison, own| comparison.agreed(own))
+    }
+
+    /// Calls `judge` with the comparison of `reports`, and with this node's own results in them.
+    fn judge<T>(
+        &self,
+        reports: &BTreeMap<NodeId, Report>,
+        judge: impl FnOnce(&Comparison<'_>, &Checkpoints) -> T,
+    ) -> T {
+        let members = self.last_membership();
         let comparison = Comparison {
             members: reports
                 .iter()
@@ -124,15 +138,39 @@ impl<E: Env> Member<E> {
                 .collect(),
             voters: members.membership().get_joint_config(),
         };
+        judge(&comparison, &reports[&self.id()].checkpoints)
+    }
+
+    /// Compares this node with the others in `reports`. A node that `begins` to serve needs a
+    /// majority against each member that contradicts it.
+    pub(in crate::node) async fn compare_results(
+        &self,
+        reports: &BTreeMap<NodeId, Report>,
+        begins: bool,
+    ) {
+        let (health, own) = (self.log.health(), &reports[&self.id()].checkpoints);
         let before = health.faults().differs;
-        let differs = match before {
+        let differs = self.judge(reports, |comparison, own| match before {
             Some(since) => before.filter(|_| !comparison.confirms(own, since)),
+            None if begins => comparison.outvoted(own).or(comparison.contradicted(own)),
             None => comparison.outvoted(own),
-        };
+        });
+        let agreed = self.agreed(reports);
         let serving = reports.iter().filter(|(_, it)| !it.differs && differs.is_none());
         let dispute = serving.filter_map(|(node, it)| dispute(own, *node, &it.checkpoints)).min();
         let faulty = reports.iter().filter(|(_, it)| !it.serves()).map(|(node, _)| *node).collect();
-        let is_new = self.shared.findings.lock().note_compared(dispute.clone(), faulty);
+        let has_difference = differs.is_some()
+            || dispute.is_some()
+            || reports.iter().any(|(node, it)| it.differs && *node != self.id());
+        let is_new = {
+            let mut findings = self.shared.findings.lock();
+            (findings.agreed, findings.has_difference) =
+                (findings.agreed.max(agreed), has_difference);
+            findings.note_compared(dispute.clone(), faulty)
+        };
+        if has_difference {
+            self.shared.difference.notify_one();
+        }
         if let Some(dispute) = dispute.filter(|_| is_new) {
             health.alarm(&dispute);
         }

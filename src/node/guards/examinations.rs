@@ -5,7 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use crate::env::{Env, rt};
+use futures_util::future::join;
+
+use crate::env::Env;
+use crate::env::rt::{self, Select2};
 use crate::machine::examination::StateFingerprint;
 use crate::node::member::Member;
 use crate::raft::checkpoints::PERIOD_BYTES;
@@ -55,17 +58,30 @@ impl<E: Env> Member<E> {
     }
 
     pub(in crate::node) async fn examine_states(&self) -> Infallible {
+        match rt::race::<E, _, _>(self.examine_checkpoints(), self.examine_changes()).await {
+            Select2::First(never) | Select2::Second(never) => never,
+        }
+    }
+
+    async fn examine_checkpoints(&self) -> Infallible {
+        let health = self.log.health();
+        loop {
+            health.examination_waits.notified().await;
+            let Some(examination) = health.waiting.lock().take() else { continue };
+            let index = examination.index;
+            if let Some(state) = self.examine(examination).await {
+                health.checkpoints.lock().add_state(index, state);
+            }
+            health.is_examining.store(health.waiting.lock().is_some(), Relaxed);
+            // The examination may have left a note.
+            health.work.notify_one();
+        }
+    }
+
+    async fn examine_changes(&self) -> Infallible {
         let (health, writer) = (self.log.health(), self.log.writer());
         loop {
             health.work.notified().await;
-            let waiting = health.waiting.lock().take();
-            if let Some(examination) = waiting {
-                let index = examination.index;
-                if let Some(state) = self.examine(examination).await {
-                    health.checkpoints.lock().add_state(index, state);
-                }
-                health.is_examining.store(false, Relaxed);
-            }
             let written = writer.written_records().events();
             rt::sleep::<E>(NOTE_DELAY).await;
             self.examine_change(TINY_BYTES_MAX).await;
@@ -86,7 +102,8 @@ impl<E: Env> Member<E> {
 
     /// Notes the last state of a stopping node, so that the next program must reach it again.
     pub(in crate::node) async fn examine_last_state(&self) {
-        rt::timeout::<E, _>(LAST_LIMIT, self.examine_change(4 * PERIOD_BYTES)).await;
+        let work = join(self.save_last_state(), self.examine_change(4 * PERIOD_BYTES));
+        rt::timeout::<E, _>(LAST_LIMIT, work).await;
     }
 
     /// Examines the present state, if it is new and has had at most `bytes_max` bytes.

@@ -81,8 +81,7 @@ impl<E: Env> Member<E> {
     pub(in crate::node) fn machine_problems(&self) -> Vec<String> {
         let mut problems = self.log.health().faults().problems();
         if self.log.health().faults().differs.is_some() {
-            let companion = self.companion.as_ref().and_then(Weak::upgrade);
-            problems.extend(companion.map(|it| it.warning_of_difference().to_owned()));
+            problems.extend(self.warning_of_difference());
         }
         problems.extend(
             self.check_log_room()
@@ -95,6 +94,11 @@ impl<E: Env> Member<E> {
             .extend(self.shared.findings.lock().stuck_effect.clone().map(|(problem, _)| problem));
         problems.extend(self.large_state());
         problems
+    }
+
+    /// The service's own advice for a node that has differed.
+    pub(in crate::node) fn warning_of_difference(&self) -> Option<String> {
+        Some(self.companion.as_ref().and_then(Weak::upgrade)?.warning_of_difference().to_owned())
     }
 
     fn large_state(&self) -> Option<String> {

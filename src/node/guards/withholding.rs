@@ -117,6 +117,9 @@ impl<E: Env> Member<E> {
             if faults.withholds() && self.leads() {
                 self.hand_over_to_sound_voter().await;
             }
+            if let Some(index) = faults.differs {
+                self.report_differing_leader(index).await;
+            }
             rt::sleep::<E>(PERIODIC_PAUSE).await;
         }
     }

@@ -45,7 +45,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         assert!(self.parts.service.timers.set(timers).is_ok(), "a node has one set of timers");
     }
 
-    /// Sets a third service, which answers no requests.
+    /// Sets a third service. On every node, it answers the leader's questions about effects.
     #[cfg(feature = "http")]
     pub(crate) fn run_effects_as_leader(&self, effects: Arc<dyn LeaderService<E, M>>) {
         let effects = Box::new(TypedService(effects));
@@ -173,7 +173,7 @@ impl<E: Env, M: Machine> Node<E, M> {
 
 impl<E: Env> Member<E> {
     /// The handle of this node.
-    fn node(&self) -> AnyNode<E> {
+    pub(in crate::node) fn node(&self) -> AnyNode<E> {
         let parts = NodeParts {
             setup: Arc::clone(&self.setup),
             member: OnceLock::from(self.clone()),
@@ -192,7 +192,8 @@ impl<E: Env> Member<E> {
         let term = self.term();
         let applied = self.images.borrow().applied();
         let is_current = applied.is_some_and(|id| id.committed_leader_id().term == term);
-        (self.leads() && is_current && !self.withholds() && !self.awaits_floor()).then_some(term)
+        let may_serve = self.is_compared() && !self.withholds() && !self.awaits_floor();
+        (self.leads() && is_current && may_serve).then_some(term)
     }
 
     /// Asks the leader's service once. `None` if there was no answer.
@@ -232,16 +233,15 @@ impl<E: Env> Member<E> {
         (self.leading_term() == Some(term)).then_some(answer)
     }
 
-    /// Runs the service's work in each term in which this node leads.
+    /// Runs the service's work in each term in which this node leads, and notes these times.
     pub(in crate::node) async fn run_leader_service(&self) -> Infallible {
         let services =
             [self.service.own.get(), self.service.timers.get(), self.service.effects.get()];
-        if services.iter().all(Option::is_none) {
-            return std::future::pending().await;
-        }
         let node = self.node();
+        self.until_compared().await;
         loop {
             let term = self.begins_to_lead().await;
+            self.shared.findings.lock().led = Some(u64::MAX);
             let led = Box::pin(async {
                 let [own, timers, effects] = services
                     .map(|it| OptionFuture::from(it.map(|it| self.lead(&**it, &node, term))));
@@ -255,6 +255,8 @@ impl<E: Env> Member<E> {
             match rt::race::<E, _, _>(led, deposed).await {
                 Select2::First(()) | Select2::Second(()) => {}
             }
+            let applied = self.machine_applied();
+            self.shared.findings.lock().led = Some(applied);
         }
     }
 

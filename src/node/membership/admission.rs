@@ -127,6 +127,9 @@ impl<E: Env> Member<E> {
         }
         let image = self.image();
         let membership = image.membership().membership();
+        if self.breaches.refuses(peer.directory) {
+            return Response::OtherHistory(image.state().position());
+        }
         let known = membership.get_node(&node);
         if known.is_some_and(|known| known.directory != peer.directory) {
             // The votes of this id are recorded in the other directory. If the asking node voted
@@ -157,7 +160,7 @@ impl<E: Env> Member<E> {
         if gets_vote && declines_vote {
             return Response::Refused(format!(
                 "the data directory of node {node} was created for a voter; for a non-voter, remove \
-                 the node if it is a member, and start it with an empty directory"
+                 the node if it is a member, and start it with a new directory"
             ));
         }
         match self.enrol(node, peer, known, gets_vote).await {

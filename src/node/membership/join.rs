@@ -22,7 +22,7 @@ use crate::node::status::is_non_voter;
 use crate::node::timing::{CALL_LIMIT, JOIN_LIMIT, RETRY_PAUSE};
 use crate::raft::network::client::Channel;
 use crate::raft::network::message::{NonVoterRequest, Response};
-use crate::raft::{Incompatible, Peer};
+use crate::raft::{Breach, Incompatible, Peer};
 
 /// Pause between two attempts to join.
 pub(super) const JOIN_PAUSE: Duration = Duration::from_millis(100);
@@ -85,6 +85,7 @@ impl<E: Env> Member<E> {
                 match channel.call(request, channel.stretch(JOIN_LIMIT)).await.map(read) {
                     Ok(Response::Joined) => return Ok(()),
                     Ok(Response::Refused(reason)) => return Err(RunError::Refused(reason)),
+                    Ok(Response::OtherHistory(_)) => return Err(Breach::Reported.into()),
                     Ok(Response::Unsupported(found)) => {
                         let refusal = UnsupportedVersion { found, supported: self.supported() };
                         return Err(Incompatible::from(refusal).into());

@@ -56,6 +56,11 @@ impl<D: StorageBackend> StoppedLog<D> {
         self.journal.write(&[Op::Notes(vec![Note::Accept])]).map(drop)
     }
 
+    /// Drops the entries up to `end`, which the snapshot must contain.
+    pub(crate) fn purge(mut self, end: EntryId) -> io::Result<()> {
+        self.journal.write(&[Op::Purge(end)]).map(drop)
+    }
+
     /// Appends `entries` and commits them, in one record. If `snapshot` is given, it replaces all
     /// earlier entries.
     pub(crate) fn commit(

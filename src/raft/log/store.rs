@@ -122,6 +122,11 @@ impl<E: Env> LogStore<E> {
         cached.committed.max(cached.purged)
     }
 
+    /// The last purged entry.
+    pub(crate) fn purged(&self) -> Option<EntryId> {
+        self.cached().purged
+    }
+
     /// The id of the entry at `index`, if the log contains this entry or if it is the last purged
     /// one.
     ///
@@ -134,6 +139,12 @@ impl<E: Env> LogStore<E> {
             Some(purged) if purged.index == index => Ok(Some(purged)),
             _ => cached.entries.id_at(index),
         }
+    }
+
+    /// The entry at `index`, if the log contains it.
+    pub(crate) fn entry_at(&self, index: u64) -> io::Result<Option<LogEntry>> {
+        let entries = self.cached().entries.read(&(index..=index), usize::MAX)?;
+        Ok(entries.into_iter().find(|entry| entry.log_id.index == index))
     }
 
     /// Whether the log contains the entry `id`, or has purged it.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -42,6 +43,15 @@ pub struct Local<E: Env> {
     pub sent: Counter,
     /// Becomes true when the node stops. All connections then end.
     pub stop: watch::Receiver<bool>,
+}
+
+impl<E: Env> Local<E> {
+    /// Whether the member `node` has reported another history.
+    pub(super) fn refuses(&self, node: NodeId) -> bool {
+        let members = Arc::clone(&self.raft.server_metrics().borrow_watched().membership_config);
+        let peer = members.membership().get_node(&node);
+        peer.is_some_and(|peer| self.guard.log().breaches().refuses(peer.directory))
+    }
 }
 
 /// When a node last received an append, and the term of the leader that sent it. openraft's own time

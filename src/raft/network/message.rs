@@ -176,6 +176,13 @@ pub enum Request<E: Env> {
         /// The entry.
         index: u64,
     },
+    /// Asks a member for its view of an effect that the leader is about to run. Format 7.
+    Effect {
+        /// The member first applies the log up to this index.
+        applied: u64,
+        /// The id of the effect.
+        id: Bytes,
+    },
 }
 
 /// An answer.
@@ -197,7 +204,8 @@ pub enum Response<E: Env> {
     /// Answers `ReadIndex`: the reader must first apply the log up to this index.
     ReadIndex(ReadIndex),
     /// Answers `ReadIndex`: the reader's state is not part of the leader's history. See
-    /// `guard`. The value is the position of the leader's state.
+    /// `guard`. The value is the position of the leader's state. From format 7 on, it also answers
+    /// the `Join` of a directory that has reported another history.
     OtherHistory(Option<Position>),
     /// Answers `Identify`: the id of the cluster.
     Cluster(Uuid),
@@ -227,7 +235,7 @@ pub enum Response<E: Env> {
     },
     /// Answers `Instance` and `Reach`: a random id that the process generated at its start.
     Instance(Uuid),
-    /// Answers `Service` and `MachineReport`.
+    /// Answers `Service`, `MachineReport` and `Effect`.
     Service(Bytes),
     /// Answers a probe: the versions that the node supports. Format 5.
     Versions(Versions),
@@ -328,6 +336,7 @@ impl<E: Env> Request<E> {
             Self::Upgrade(_) => "upgrade",
             Self::MachineReport => "machine-report",
             Self::Skip { .. } => "skip",
+            Self::Effect { .. } => "effect",
             Self::ReadIndex(_) => "read-index",
             Self::ConfirmLeader(_) => "confirm-leader",
             Self::Identify => "identify",

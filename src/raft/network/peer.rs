@@ -31,7 +31,11 @@ use crate::raft::config::{
 };
 use crate::raft::database::SnapshotData;
 use crate::raft::progress::Progress;
-use crate::raft::types::{Ballot, NodeId, Peer, TypeConfig};
+use crate::raft::types::{Ballot, NodeId, Peer, TypeConfig, proposal_of};
+
+/// The search for a command to [repeat](PeerClient::repeat_command) passes this many entries
+/// without one. An election adds one such entry, and a change of members two.
+const COMMAND_DISTANCE_MAX: u64 = 16;
 
 type Rpc<E> = RPCError<TypeConfig<E>>;
 
@@ -89,6 +93,37 @@ impl<E: Env> PeerClient<E> {
         Request::Append { request, acknowledged }
     }
 
+    /// Sends the last command before `request` again, unless the peer has acknowledged it.
+    ///
+    /// Raft takes logs for equal up to an entry with the same id (Raft §5.3). That fails if a majority
+    /// returns to older copies, and one node leads term 6 twice. The peer has 6.101 to 6.200 of the
+    /// first leadership, and would continue them with 6.201 of the second. With the command of 6.200,
+    /// its [guard](crate::raft::guard) refuses that.
+    fn repeat_command(&self, request: &AppendEntriesRequest<TypeConfig<E>>) -> io::Result<()> {
+        let (log, vote) = (&self.network.log, request.vote);
+        let Some(last) = request.prev_log_id else { return Ok(()) };
+        let acknowledged = self.network.acknowledged(self.peer.directory, &vote);
+        let first = acknowledged.map_or(1, |id| id.index + 1);
+        for index in (first.max(last.index.saturating_sub(COMMAND_DISTANCE_MAX))..=last.index).rev()
+        {
+            let (Some(entry), prev_log_id @ Some(_)) =
+                (log.entry_at(index)?, log.id_at(index - 1)?)
+            else {
+                break;
+            };
+            // A deposed leader may have another leader's entries by now.
+            if proposal_of(&entry).is_some() && log.vote() == Some(vote) {
+                let entries = vec![entry];
+                let again =
+                    AppendEntriesRequest { vote, prev_log_id, entries, leader_commit: None };
+                // A peer that refuses this also refuses `request`.
+                drop(self.bulk.begin(self.append(again), self.append_deadline()));
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Records the entry that the peer has acknowledged to the leader of `vote`. Returns the result
     /// for openraft.
     fn receive(
@@ -112,6 +147,14 @@ impl<E: Env> PeerClient<E> {
         if self.network.is_silent() {
             let error =
                 io::Error::other("this leader sends no appends, so that another one is elected");
+            return Err(Unreachable::new(&error).into());
+        }
+        self.check_history()
+    }
+
+    fn check_history(&self) -> Result<(), Rpc<E>> {
+        if self.network.log.breaches().refuses(self.peer.directory) {
+            let error = io::Error::other("the peer's directory has another history");
             return Err(Unreachable::new(&error).into());
         }
         Ok(())
@@ -166,6 +209,7 @@ impl<E: Env> PeerClient<E> {
         let may_send =
             || self.network.log.health().check_transfer().map_err(|it| Unreachable::new(&it));
         may_send()?;
+        self.check_history()?;
         let mut data = snapshot.snapshot;
         let mut left = data.len();
         let begin = Request::SnapshotBegin { vote, meta: Box::new(snapshot.meta), bytes: left };
@@ -278,13 +322,14 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
             if self.sends_heartbeats {
                 return Ok(stream::iter([self.heartbeat(first, option).await]).boxed());
             }
-            let input = stream::iter([first]).chain(input);
             self.check_silence()?;
             self.follow();
             let connected = self.bulk.connect(self.append_deadline()).await;
             connected.map_err(|error| {
                 self.error(error, RPCTypes::AppendEntries, self.append_deadline())
             })?;
+            self.repeat_command(&first).map_err(|error| Unreachable::new(&error))?;
+            let input = stream::iter([first]).chain(input);
             let peer = &*self;
             let answers = coalesce::<E, _>(input, &self.network.awaited, COMMIT_NOTICE_DELAY_MAX)
                 // `begin` queues the request immediately. Requests are therefore sent in order, and

@@ -15,7 +15,7 @@ use std::io;
 use std::sync::Arc;
 
 use openraft::AsyncRuntime;
-use openraft::raft::VoteResponse;
+use openraft::raft::{VoteRequest, VoteResponse};
 use openraft_rt::{Select2, Select4};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -301,6 +301,12 @@ where
         matches!(request, Request::Vote(_) | Request::PreVote(_) | Request::TransferLeader(_));
     if is_ballot && local.candidacy.is_in_doubt() {
         return in_doubt(local.node);
+    }
+    if let Request::Vote(VoteRequest { vote, .. }) | Request::PreVote(VoteRequest { vote, .. }) =
+        &request
+        && local.refuses(vote.leader_id.voted_for)
+    {
+        return Response::Unavailable("the candidate's directory has another history".to_owned());
     }
     if is_ballot && !local.election.admits(&request) {
         return Response::Unavailable(format!("node {} has just voted", local.node));

@@ -54,7 +54,10 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
         let EntryPayload::Normal(proposal) = &entry.payload else { return Reply(None) };
         current.state.pass(&proposal.0, before);
         let is_done = proposal.0.command.as_deref().is_none_or(|command| {
-            matches!(Label::of(command), Some(Label::Activate { .. } | Label::Skip { .. }))
+            matches!(
+                Label::of(command),
+                Some(Label::Activate { .. } | Label::Skip { .. } | Label::Evidence(_))
+            )
         });
         Reply(
             is_done

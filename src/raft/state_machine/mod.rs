@@ -188,12 +188,18 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
     }
 
     async fn inform_companion(&self) -> io::Result<()> {
-        if let Some(companion) = &self.companion
-            && self.current.read(|current| Arc::clone(companion).applied(&current.state))?
-        {
-            Arc::clone(companion).sync().await?;
+        match self.show_to_companion()? {
+            Some(companion) => companion.sync().await,
+            None => Ok(()),
         }
-        Ok(())
+    }
+
+    /// Shows the state to the companion. Returns the companion if the next entry must wait for its
+    /// sync.
+    fn show_to_companion(&self) -> io::Result<Option<Arc<dyn Companion<M>>>> {
+        let Some(companion) = &self.companion else { return Ok(None) };
+        let is_due = self.current.read(|current| Arc::clone(companion).applied(&current.state))?;
+        Ok(is_due.then(|| Arc::clone(companion)))
     }
 
     /// Receives the reason if this program cannot read an entry or a snapshot.
@@ -249,9 +255,13 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
             self.current.read(|current| self.observe(Step::Applied(entry, &reply, &current.state)));
         }
         let compared =
-            self.current.read(|current| self.witness.applied(index, before, &current.state));
+            self.current.read(|current| self.witness.applied(entry, before, &current.state));
         compared.map_err(|reason| self.stop_for(reason))?;
-        self.inform_companion().await?;
+        if let Some(companion) = self.show_to_companion()? {
+            // Otherwise a slow disk would hide the applied part of this batch from the readers.
+            self.publish_entries()?;
+            companion.sync().await?;
+        }
         Ok(reply)
     }
 
@@ -275,12 +285,24 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
         Ok(Reply(Some(applied)))
     }
 
+    /// Shows the applied entries to the readers.
+    fn publish_entries(&mut self) -> io::Result<()> {
+        self.retire_published_state();
+        let view = self.former.view().map_err(|error| self.refuse("format 1".to_owned(), error))?;
+        if let Some(view) = view {
+            self.current.draft().state = view;
+        }
+        self.publish();
+        Ok(())
+    }
+
     fn publish(&mut self) {
         let now = rt::now::<E>();
         let observe = |it: &mut AppliedState<_, M>| it.clock.observe(it.state.last_stamp(), now);
         if let Err(text) = catch_bug(|| self.current.change(observe)) {
             self.halt(self.next(), HaltCause::Panic(text));
         }
+        self.current.read(|current| self.log.breaches().note_evidence(current.state.evidence()));
         self.current.publish();
         let health = self.log.health();
         let was_halted = health.faults().halt.is_some();
@@ -317,13 +339,8 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
                 answers.push((responder, reply));
             }
         }
-        self.retire_published_state();
-        let view = self.former.view().map_err(|error| self.refuse("format 1".to_owned(), error))?;
-        if let Some(view) = view {
-            self.current.draft().state = view;
-        }
         // Publish before answering, so that a client can read its acknowledged write on this node.
-        self.publish();
+        self.publish_entries()?;
         self.timings.apply.record(rt::now::<E>() - begun);
         for (responder, reply) in answers {
             responder.send(reply);

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use crate::codec::fingerprint::mix;
 use crate::env::{Env, rt};
-use crate::machine::{EntryResult, Machine, Replicated, Timestamp, Version};
-use crate::raft::checkpoints::is_checkpoint;
+use crate::machine::{EntryResult, Machine, Proposal, Replicated, Timestamp, Version};
+use crate::raft::checkpoints::{REQUESTED_BYTES_MAX, is_checkpoint};
 use crate::raft::incompatible::Incompatible;
 use crate::raft::machine_health::Examination;
 use crate::raft::results::{Note, StoredResults};
 use crate::raft::storage::LogStore;
+use crate::raft::types::{LogEntry, proposal_of};
 
 /// A start that replays its log for long says so this often.
 const REPORT_PAUSE: Duration = Duration::from_secs(5);
@@ -37,13 +38,14 @@ impl<E: Env> Witness<E> {
         self.outputs = None;
     }
 
-    /// `state` has applied the entry `index`. Its stamp before that entry was `before`.
+    /// `state` has applied `entry`. Its stamp before that entry was `before`.
     pub(super) fn applied<M: Machine>(
         &mut self,
-        index: u64,
+        entry: &LogEntry,
         before: Timestamp,
         state: &Replicated<M>,
     ) -> Result<(), Incompatible> {
+        let index = entry.log_id.index;
         if index < self.replayed && rt::now::<E>() - self.reported >= REPORT_PAUSE {
             self.reported = rt::now::<E>();
             tracing::info!(index, last = self.replayed, "applying the log again");
@@ -63,19 +65,21 @@ impl<E: Env> Witness<E> {
             EntryResult::Output(hash) => self.outputs.map(|all| mix(all, hash.into())),
             EntryResult::Incomparable => None,
         };
-        if is_checkpoint(before, state.last_stamp(), 0) {
-            if let Some(outputs) = self.outputs.replace(0).filter(|_| is_guarded) {
-                self.log.health().checkpoints.lock().add_outputs(index, outputs);
-            }
-            let health = self.log.health();
-            if index > self.replayed
-                && is_checkpoint(before, state.last_stamp(), health.state_bytes())
-                && !health.is_examining.load(Relaxed)
-            {
-                health.is_examining.store(true, Relaxed);
-                *health.waiting.lock() = Some(Examination::of(index, state));
-                health.work.notify_one();
-            }
+        let health = self.log.health();
+        if is_checkpoint(before, state.last_stamp(), 0)
+            && let Some(outputs) = self.outputs.replace(0).filter(|_| is_guarded)
+        {
+            health.checkpoints.lock().add_outputs(index, outputs);
+        }
+        let is_regular = is_checkpoint(before, state.last_stamp(), health.state_bytes())
+            && !health.is_examining.load(Relaxed);
+        // A request replaces a waiting examination, so all nodes examine the last one of a series.
+        let is_requested = proposal_of(entry).is_some_and(Proposal::asks_for_comparison)
+            && health.state_bytes() <= REQUESTED_BYTES_MAX;
+        if index > self.replayed && (is_regular || is_requested) {
+            health.is_examining.store(true, Relaxed);
+            *health.waiting.lock() = Some(Examination::of(index, state));
+            health.examination_waits.notify_one();
         }
         Ok(())
     }

@@ -51,6 +51,7 @@ impl Pair {
         (self.first, self.log, self.seen) = (self.state.clone(), vec![], vec![]);
         self.model.now = self.state.last_stamp().micros();
         self.model.version = self.state.active_version().machine;
+        self.model.load_members(&self.state);
         self.follower.upgrade_to(self.state.last_stamp(), self.model.version);
     }
 
@@ -81,6 +82,7 @@ impl Pair {
         let applied = self.state.apply(&proposal).unwrap();
         self.model.version = self.state.active_version().machine;
         let expected = self.model.apply(command, &placed(command, &self.state));
+        self.model.load_members(&self.state);
         assert_eq!(self.model.misplaced, None, "{command:?}");
         assert_eq!(self.model.broken_promise, None, "{command:?}");
         assert!(applied.stamp > before.last_stamp() && applied.stamp == self.state.last_stamp());

@@ -206,7 +206,7 @@ fn foreign_sources_and_occupied_targets_are_refused() {
     site.folder("ahead").snapshot(4_000_000_000_000_000, EPOCH, &contents());
     fs::rename(site.folder("moved").inner, site.path("bare")).expect("a folder");
     fs::create_dir(site.path("empty")).expect("a folder");
-    site.says("kafka import bare --cluster-id given --data used", "imported");
+    site.says("kafka import bare --cluster-id given --data used --lost 1", "imported");
     site.says("inspect future", "cannot be imported");
     let before = files(&site.path(""));
     for (words, cause) in [

@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use serde_json::Value;
+use yakt::internal::kafka::protocol::admin::UnregisterBrokerRequest;
 use yakt::internal::kafka::protocol::controllers::ControllerRegistrationRequest;
 use yakt::internal::kafka::protocol::records::LogRecord;
 use yakt::metadata::{KafkaClusterId, Uuid};
@@ -95,7 +96,8 @@ fn a_freeze_survives_a_kill_and_its_export_can_be_repeated() {
         assert!(files(&site.path(dir)) == whole, "{dir} differs");
     }
     site.says(&site.export("static --static --dry-run"), "replaces an earlier export");
-    site.says(&site.export("static --static"), "controller.quorum.voters=0@");
+    site.refuses(&site.export("static --static"), "confirm it with --yes");
+    site.says(&site.export("static --static --yes"), "controller.quorum.voters=0@");
     let control: Vec<_> =
         site.checkpoint("static/0").1.iter().filter_map(LogRecord::control_type).collect();
     assert_eq!(control, [3, 4], "only a header and a footer");
@@ -138,8 +140,10 @@ fn an_export_without_nodes_is_beyond_every_epoch_and_offset_of_its_sources() {
     site.0.kill(1);
     site.refuses(&site.export("out"), "--from");
     let before = files(&site.path("node-1"));
-    for (dir, sources) in [("a", "kafka node-1"), ("b", "monday"), ("c", "first/0")] {
-        site.says(&site.export(&format!("{dir} --from {sources}")), "will delete the topics");
+    for (dir, sources) in
+        [("a", "kafka node-1"), ("b", "monday --lost 1"), ("c", "first/0 --lost 1")]
+    {
+        site.says(&site.export(&format!("{dir} --from {sources}")), "wrote");
         let folder = format!("{dir}/100");
         let found = site.inspect(&folder);
         assert!(
@@ -150,4 +154,33 @@ fn an_export_without_nodes_is_beyond_every_epoch_and_offset_of_its_sources() {
         assert!(found["lastEpoch"].as_i64().is_some_and(|it| epochs.contains(&it)), "{found}");
     }
     assert!(files(&site.path("node-1")) == before, "the source was changed");
+}
+
+#[test]
+#[ignore = "tier 2"]
+fn an_export_and_an_import_need_the_copy_of_each_broker_that_is_not_lost() {
+    let mut site = Site::new();
+    for (broker, name) in [(1, "one"), (2, "two")] {
+        site.folder_of(broker, name);
+    }
+    for command in [&site.export("out --yes --from"), "kafka import --yes --data node-1"] {
+        for (words, cause) in [
+            ("one", "lack the copy of brokers 2,3"),
+            ("one two --dry-run", "add --lost 3"),
+            ("one --lost 3", "lack the copy of broker 2,"),
+            ("one two --lost 2,3", "2 is no registered broker, or its copy is given"),
+            ("one two --lost 3,4", "4 is no registered broker"),
+        ] {
+            site.refuses(&format!("{command} {words}"), cause);
+        }
+    }
+    assert!(!site.path("out").exists() && !site.path("node-1").exists());
+    site.says(&site.export("out --from one two --lost 3"), "wrote");
+
+    // The nodes would refuse that broker if it returned with newer metadata. Kafka would not.
+    site.rescue("one two --lost 3");
+    site.refuses(&site.export("later"), "has not seen the metadata of broker 3");
+    let request = UnregisterBrokerRequest { broker_id: 3 };
+    assert_eq!(call(listener(site.0.node(1)), &request).error, 0);
+    site.says(&site.export("later"), "wrote");
 }

@@ -6,6 +6,8 @@ use std::os::unix::fs::symlink;
 use serde_json::json;
 use yakt::internal::kafka::protocol::admin::UnregisterBrokerRequest;
 use yakt::internal::kafka::protocol::brokers::BrokerHeartbeatRequest;
+use yakt::internal::kafka::protocol::records::{LogRecord, PartitionRecord};
+use yakt::metadata::Uuid;
 
 use super::{EPOCH, INNER, META, Site, contents, files, registration, topic};
 use crate::client::Request;
@@ -90,7 +92,7 @@ fn a_broker_beyond_the_source_learns_no_epoch_and_a_second_import_takes_it() {
     site.says("kafka import node-1 current --again --dry-run", "continues from current");
     site.refuses("kafka import stale current --again", "import without --again");
     fs::remove_dir_all(site.path("node-1")).expect("a directory");
-    site.rescue("first");
+    site.rescue("first --lost 1");
     assert_eq!([6, 8].map(|end| site.fetch(EPOCH, end).snapshot.end_offset > 0), [true, false]);
     site.0.kill(1);
     fs::remove_dir_all(site.path("node-1")).expect("a directory");
@@ -135,7 +137,44 @@ fn two_histories_are_told_apart_if_the_first_import_never_knew_the_broker() {
     site.rescue("stale");
     site.run("kafka export out --controllers 9@h.invalid:1 --yes");
     site.refuses("kafka import out/9 refused --data new", "import with --again");
-    site.says("kafka import out/9 refused --again --data new", "continues from refused");
+    site.says("kafka import out/9 refused --again --lost 1 --data new", "continues from refused");
+}
+
+#[test]
+#[ignore = "tier 2"]
+fn a_cancelled_move_keeps_the_replicas_of_both_histories() {
+    let mut site = Site::new();
+    let [_, LogRecord::Partition(orders)] = topic("orders") else { unreachable!() };
+    let on = |second: i32, adding: Vec<i32>| {
+        let (replicas, directories) = (vec![1, second], vec![Uuid::nil(); 2]);
+        let record = PartitionRecord { replicas, directories, adding, ..orders.clone() };
+        [LogRecord::Partition(record)]
+    };
+    for (broker, name) in [(1, "one"), (2, "two"), (3, "three")] {
+        site.folder_of(broker, name).append(EPOCH, &on(3, Vec::new()));
+    }
+    // Only this history moves the partition to broker 2.
+    let mut refused = site.folder_of(1, "refused");
+    refused.append(EPOCH, &[on(3, Vec::new()), on(2, vec![2])].concat());
+    site.rescue("one two three");
+    site.run("kafka export out --controllers 9@h.invalid:1 --yes");
+    site.0.kill(1);
+    fs::remove_dir_all(site.path("node-1")).expect("a directory");
+    site.rescue("out/9 refused two three --again");
+
+    site.run("configs set topic:orders unclean.leader.election.enable=true");
+    let replicas = || {
+        site.get("/describe_topic/orders")["records"]["PartitionRecord"][0]["fields"]["replicas"]
+            .clone()
+    };
+    let cancel = json!({ "topicUUID": orders.topic, "partitionId": 0, "replicas": null });
+    let cancel = || Request::post("/reassign_partition", &cancel).ask(site.0.node(1).http);
+    let refusal = cancel().text();
+    assert!(refusal.contains("broker 2 would lose its replica"), "{refusal}");
+    assert_eq!(replicas(), json!([1, 2, 3]));
+    site.run("partitions elect orders 0 --unclean --leader 1 --yes");
+    cancel().expect(200);
+    assert_eq!(replicas(), json!([1, 3]));
 }
 
 #[test]
@@ -227,7 +266,7 @@ fn the_backup_of_a_shadow_restores_as_a_shadow() {
 #[test]
 #[ignore = "tier 2"]
 fn the_folders_of_real_controllers_are_read_without_showing_a_secret() {
-    for release in ["3.9.2", "4.3.1"] {
+    for (release, lost) in [("3.9.2", " --lost 5"), ("4.3.1", " --lost 5,6")] {
         let site = Site::new();
         let written = format!(
             "{}/tests/processes/kafka_folders/written/{release}",
@@ -238,8 +277,8 @@ fn the_folders_of_real_controllers_are_read_without_showing_a_secret() {
             "inspect kafka",
             "inspect kafka --json",
             "inspect kafka --records",
-            "kafka import kafka --data node",
-            "kafka export out --controllers 100@h:1 --from node",
+            &format!("kafka import kafka --data node{lost}"),
+            &format!("kafka export out --controllers 100@h:1 --from node kafka{lost}"),
             "inspect out/100 --records",
         ];
         let said = lines.map(|line| site.run(line)).concat();

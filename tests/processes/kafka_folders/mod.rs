@@ -123,6 +123,14 @@ impl Site {
         folder
     }
 
+    /// A log directory of `broker`, in a cluster that also has the brokers 2 and 3.
+    fn folder_of(&self, broker: i32, name: &str) -> Folder {
+        let mut folder = self.folder(name);
+        folder.write(META, format!("version=1\nnode.id={broker}\ncluster.id={CLUSTER_ID}\n"));
+        folder.append(EPOCH, &[registration(2, 6), registration(3, 7)]);
+        folder
+    }
+
     /// The name of the checkpoint in the log directory `name`, and its records.
     fn checkpoint(&self, name: &str) -> (String, Vec<LogRecord>) {
         let (path, bytes) = files(&self.path(name).join(INNER)).pop_first().expect("a checkpoint");

@@ -62,7 +62,10 @@ fn five_nodes_of_the_readme_give_a_stranger_nothing() {
         wait_for(cause, || stranger.log().find(cause));
     }
     let status = attempt(&cluster, "status --json", &KEY).unwrap();
-    assert!(!status.contains("10.77.4.254"), "{status}");
+    let mut status: serde_json::Value = serde_json::from_str(&status).unwrap();
+    // The warnings name the stranger's failed handshakes.
+    status["warnings"].take();
+    assert!(!status.to_string().contains("10.77.4.254"), "{status}");
 
     let said = procedure::script(&cluster, &blocks::test(README, "manage"));
     assert!(said.contains("still has the cluster's key"), "{said}");

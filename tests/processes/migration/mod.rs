@@ -289,6 +289,9 @@ fn a_takeover_outlives_the_asked_leader_and_keeps_the_controllers_settings() {
     pair.kafka.script().quorum_error = 31;
     pair.run("kafka handback", 1, "ClusterAction and Describe");
     pair.kafka.script().quorum_error = 0;
+    pair.kafka.script().level = 30;
+    pair.run("kafka handback", 1, "metadata.version is at level 30, not 25");
+    pair.kafka.script().level = 25;
     for _ in 0..2 {
         pair.run("kafka handback", 0, "Kafka's controllers lead");
     }
@@ -375,6 +378,7 @@ fn a_restored_cluster_is_confirmed_unless_kafka_leads() {
     pair.run("kafka takeover", 1, "controller 100 leads");
     pair.kafka.script().leader = before;
     pair.run("kafka takeover --yes", 0, "YAKt controls the cluster");
+    pair.run("kafka handback", 1, "broker 1 may have newer metadata");
     pair.kafka.script().lead(1 << 30);
     pair.reports("rival_quorum");
 }
@@ -393,13 +397,12 @@ fn a_new_cluster_obeys_its_file_and_has_nothing_to_take_over() {
         (found["value"] == "2" && found["source"] == source).then_some(())
     };
     wait_for("the value of the file", || minimum("BUILT_IN"));
-    site.succeeds("features set eligible.leader.replicas.version 1");
-    assert!(minimum("CLUSTER_DEFAULT").is_some());
+    site.refuses("features set eligible.leader.replicas.version 1", "the file of every broker");
     assert_eq!(site.get("/describe_kafka").get("migration"), None);
     site.refuses("kafka takeover", "never been a shadow");
 
-    // This release begins with eligible leader replicas, and so with a minimum for all brokers.
+    // This release has eligible leader replicas, but a broker's file may have a higher minimum.
     let site =
         Site::new(&[&format!("--kafka-properties={}", file.display()), "--kafka-release=4.4"]);
-    assert_eq!(site.get("/broker_mgmt/0")["records"]["ConfigRecord"][0]["fields"]["value"], "2");
+    assert!(site.get("/broker_mgmt/0")["records"]["ConfigRecord"][0].is_null());
 }

@@ -35,6 +35,8 @@ pub(super) struct Script {
     pub(super) dead: Vec<i32>,
     /// The number of records that the broker lacks.
     pub(super) broker_lag: i64,
+    /// Its own level of `metadata.version`.
+    pub(super) level: i16,
     pub(super) leader: quorum::Leader,
     /// The keys of all requests.
     pub(super) asked: std::collections::BTreeSet<i16>,
@@ -78,6 +80,7 @@ impl Voter {
             file: Some(file.into()),
             port: addr.port(),
             position: (1, 2),
+            level: 25,
             ..Script::default()
         };
         script.lead(1);
@@ -175,6 +178,11 @@ impl Script {
     fn answer(&mut self, key: i16, frame: &[u8]) -> Option<Vec<u8>> {
         match key {
             1 => reply(frame, |it: quorum::FetchRequest| self.fetch(&it.topics[0].partitions[0])),
+            18 => reply(frame, |_: quorum::ApiVersionsRequest| {
+                let (name, max) = ("metadata.version".into(), self.level);
+                let finalized = vec![quorum::FinalizedFeature { name, max, min: max }];
+                quorum::ApiVersionsResponse { finalized, ..Default::default() }
+            }),
             32 => reply(frame, |_: admin::DescribeConfigsRequest| self.configs()),
             52 => reply(frame, |it: election::VoteRequest| {
                 let leader_epoch = it.topics[0].partitions[0].epoch;

@@ -42,7 +42,7 @@ pub(super) trait Brokers: Send + Sync {
     /// Whether producers write to this topic.
     fn has_messages(&self, topic: &str) -> bool;
 
-    /// Whether the disks can fill up. An operator's own move checks none.
+    /// Whether the disks can fill up. Among faults, a manual move might meet no node that knows them.
     fn has_small_disks(&self) -> bool {
         false
     }

@@ -113,8 +113,11 @@ impl<'a> Draw<'a> {
                 let ((topic, number), all) = (moving?, 1..=self.brokers.count());
                 let replicas = self.rng.random_bool(0.5).then(|| all.sample(&mut self.rng, 3));
                 let replicas = replicas.filter(|_| !self.brokers.has_small_disks());
-                let body =
+                let mut body =
                     json!({ "topicUUID": topic, "partitionId": number, "replicas": replicas });
+                if replicas.is_some() && self.rng.random() {
+                    body["force"] = json!(true);
+                }
                 Request::post("/reassign_partition", body)
             }
             Kind::Delete => Request::delete(format!("/delete_topic/{}", moved.xor(with_messages)?)),

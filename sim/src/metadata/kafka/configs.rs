@@ -57,7 +57,8 @@ pub(super) fn is_throttled(image: &Image, partition: &PartitionRecord, broker: i
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Settings {
     pub(super) retention: Duration,
-    pub(super) isr_min: usize,
+    /// `None` if the broker's file decides.
+    pub(super) isr_min: Option<usize>,
 }
 
 impl Settings {
@@ -70,7 +71,7 @@ impl Settings {
         let millis = number(RETENTION, DEFAULT_RETENTION).unwrap_or(FILE_RETENTION_MILLIS);
         Self {
             retention: millis.try_into().map_or(Duration::MAX, Duration::from_millis),
-            isr_min: number(ISR_MIN, ISR_MIN).and_then(|it| it.try_into().ok()).unwrap_or(1),
+            isr_min: number(ISR_MIN, ISR_MIN).and_then(|it| it.try_into().ok()),
         }
     }
 }

@@ -9,6 +9,7 @@ use yakt::metadata::{self, Uuid};
 
 use super::capacity::Space;
 use super::configs::{Configs, Settings};
+use super::estate::{Estate, Quirks};
 use super::image::Image;
 use super::ledger::{Ledger, Loss, key};
 use super::release::Release;
@@ -28,6 +29,8 @@ pub(super) const BROKERS: i32 = 4;
 pub(super) struct Disk {
     pub(super) id: i32,
     pub(super) release: Release,
+    pub(super) estate: Estate,
+    pub(super) quirks: Quirks,
     pub(super) image: Image,
     /// The offset after the records in `image`.
     pub(super) applied: i64,
@@ -55,11 +58,13 @@ pub(super) struct Replica {
     pub(super) synced: usize,
     /// The bytes of its [old data](super::space).
     pub(super) old: u64,
+    /// The last epoch in which it has begun to lead, and the end of its log then.
+    pub(super) led: Option<(u32, usize)>,
 }
 
 impl Replica {
     pub(super) fn empty(directory: Uuid) -> Self {
-        Self { log: Log::default(), directory, synced: 0, old: 0 }
+        Self { log: Log::default(), directory, synced: 0, old: 0, led: None }
     }
 }
 
@@ -119,11 +124,13 @@ pub(super) fn stated_directory(record: &PartitionRecord, id: i32) -> Option<Uuid
 }
 
 impl Disk {
-    pub(super) fn new(id: i32, release: Release) -> Self {
+    pub(super) fn new(id: i32, release: Release, estate: Estate) -> Self {
         let directory = |number| Uuid::from_u64_pair(id.unsigned_abs().into(), number);
         Self {
             id,
             release,
+            estate,
+            quirks: Quirks::default(),
             image: Image::default(),
             applied: 0,
             configs: Configs::default(),
@@ -148,7 +155,7 @@ impl Disk {
     /// Creates, leads and deletes replicas as the metadata says.
     pub(super) fn publish(&mut self, is_snapshot: bool, ledger: &mut Ledger) -> Result<(), String> {
         self.process.is_serving |= self.is_registered();
-        let Self { id, image, configs, directories, replicas, process, space, .. } = self;
+        let Self { id, image, configs, directories, replicas, process, space, estate, .. } = self;
         if !process.is_serving {
             return Ok(());
         }
@@ -186,15 +193,17 @@ impl Disk {
                 });
             }
             let led = replicas
-                .get(&key)
+                .get_mut(&key)
                 .filter(|it| record.leader == *id && working.contains(&&it.directory));
-            let Some(Replica { log, .. }) = led else {
+            let Some(Replica { log, led, .. }) = led else {
                 process.roles.resign(key);
                 continue;
             };
             let settings = Settings::of(&configs.accepted, *id, &image.topics[&key.0]);
-            let isr_min = settings.isr_min.min(record.replicas.len());
+            let isr_min =
+                settings.isr_min.unwrap_or(estate.file.min_isr as usize).min(record.replicas.len());
             if process.roles.lead(id.cast_unsigned(), released(record), isr_min, log) {
+                *led = Some((record.leader_epoch.cast_unsigned(), log.end()));
                 ledger.leads(key, *id, record.leader_epoch.cast_unsigned(), log)?;
             }
         }

@@ -78,6 +78,8 @@ pub(super) enum Action {
     Elect {
         topic: u32,
     },
+    /// `yakt elections set --rule kafka`.
+    KafkaRule,
     /// `yakt brokers can-stop`.
     CanStop {
         broker: i32,
@@ -113,6 +115,10 @@ pub(super) enum Fault {
     Refused,
     /// It refuses the nodes' connections, but can call them.
     Refusing,
+    /// Its ACLs refuse the nodes' questions about its logs.
+    Forbid,
+    /// It sends heartbeats, but fetches no metadata.
+    Blind,
     /// It is cut off from Kafka's controllers only.
     Split,
     /// All its links are slow.
@@ -170,8 +176,16 @@ pub(in crate::metadata) fn draw_producer(
 pub(in crate::metadata) fn draw_faults(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Operation> {
     use Fault as F;
     let all = [
-        [F::Kill, F::Wipe, F::Stop, F::Pause, F::Deaf, F::Isolate],
-        [F::FailDirectory, F::Cordon, F::LosePower, F::LoseDirectory, F::LoseDisk, F::MoveFolders],
+        [F::Kill, F::Wipe, F::Stop, F::Pause, F::Deaf, F::Isolate, F::Blind],
+        [
+            F::FailDirectory,
+            F::Cordon,
+            F::LosePower,
+            F::LoseDirectory,
+            F::LoseDisk,
+            F::MoveFolders,
+            F::Forbid,
+        ],
     ];
     let gap = spread(rng, 1_500, 15_000);
     let faults = (0..demand.duration / gap).map(|_| {
@@ -194,6 +208,9 @@ pub(in crate::metadata) fn add_topics(schedule: &mut Schedule, actors: &[Actor])
     schedule.add(start_millis(actors), (0..TOPICS).map(|topic| draw_topic(rng, topic)).collect());
     for _ in 0..*end / 4_000 {
         schedule.add(rng.random_range(0..*end), vec![draw_change(rng)]);
+    }
+    if rng.random_ratio(1, 5) && !actors.contains(&Actor::Upgrader) {
+        schedule.add(start_millis(actors) + 1_000, vec![Action::KafkaRule.into()]);
     }
 }
 

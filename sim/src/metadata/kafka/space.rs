@@ -3,7 +3,7 @@
 //! Messages are too few to fill a disk. So a replica also has *old data*: a number of bytes that a
 //! follower must copy, a little with each fetch, before it gets messages. Partitions and other files
 //! grow, but only while every replica that the metadata has assigned would still fit. So only a
-//! job can make a disk overflow.
+//! move can make a disk overflow.
 
 use std::collections::BTreeMap;
 
@@ -118,6 +118,25 @@ fn allow_for_unknown(model: &Model, disks: &[Mutex<Disk>], target: u32, unseen: 
     }
 }
 
+/// A node may stop a manual move for lack of room only if a disk can fill up.
+pub(super) fn check_room(content: &Proposed, disks: &[Mutex<Disk>]) -> Result<(), String> {
+    let is_small = |disk: &Mutex<Disk>| disk.lock().space.is_some();
+    let has_room = match job_change_in(content) {
+        Some(JobChange::CancelMove { broker, .. }) => {
+            !disks.get(broker.get().wrapping_sub(1) as usize).is_some_and(is_small)
+        }
+        Some(JobChange::RefuseMove { reason, .. }) => {
+            reason.contains("lacks room") && !disks.iter().any(is_small)
+        }
+        _ => false,
+    };
+    if has_room {
+        Err("disks: a move is stopped, but its broker has room".to_owned())
+    } else {
+        Ok(())
+    }
+}
+
 /// Judges the leader's own decisions by the brokers' fate.
 #[derive(Debug, Default)]
 pub(super) struct HealingJudge {
@@ -193,7 +212,8 @@ mod tests {
 
     #[test]
     fn a_copy_that_overflows_its_disk_is_caught() {
-        let (mut disk, key) = (Disk::new(1, Release::NEWEST), (Uuid::max(), 0));
+        let (mut disk, key) =
+            (Disk::new(1, Release::NEWEST, super::super::estate::Estate::PLAIN), (Uuid::max(), 0));
         disk.space = Some(Space::new(10));
         disk.replicas.insert(key, Replica::empty(Uuid::nil()));
         assert_eq!(disk.copy_old(key, 20, &mut 10), Ok(false));

@@ -39,7 +39,7 @@ pub(in crate::metadata) fn add(schedule: &mut Schedule, actors: &[Actor]) {
             (at, topic) = (left_out(schedule, rng, at, topic), topic + 1);
             continue;
         }
-        let story = match rng.random_range(0..10) {
+        let story = match rng.random_range(0..12) {
             _ if rescue == Some(faults::Fault::RestoreBackup) => backup(rng, topic),
             0 | 1 => missed_move(rng, topic, schedule.settings.nodes),
             // Kafka's controller accepts these configs.
@@ -47,6 +47,7 @@ pub(in crate::metadata) fn add(schedule: &mut Schedule, actors: &[Actor]) {
             4 => silent_broker(rng, topic),
             5 => longer_log(rng, topic, session_millis(actors).into()),
             6 => moved_folders(rng, topic),
+            7 | 8 => power_cut(rng, topic),
             _ => last_replica(rng, topic),
         };
         schedule.add(at, story);
@@ -170,6 +171,28 @@ fn last_replica(rng: &mut SeededRng, topic: u32) -> Vec<Step> {
     for broker in brokers {
         steps.extend([mend(broker), Step::Wait(pick(rng, &[0, 500, 4_000]))]);
     }
+    steps.push(produce(topic));
+    steps
+}
+
+/// All replicas lose power, and return in any order. For a while, the nodes may be unable to ask one.
+fn power_cut(rng: &mut SeededRng, topic: u32) -> Vec<Step> {
+    let mut brokers = shuffled(rng)[..pick(rng, &[2, 2, 3])].to_vec();
+    let unclean = pick(rng, &["false", "false", "true"]);
+    let mut steps = filled(topic, &brokers, pick(rng, &["1", "2", "2"]), unclean);
+    steps.extend([produce(topic), produce(topic)]);
+    steps.extend(brokers.iter().map(|id| begin(*id, Fault::LosePower)));
+    let hidden = rng.random::<bool>().then(|| pick(rng, &brokers));
+    steps.extend(hidden.map(|id| begin(id, pick(rng, &[Fault::Forbid, Fault::Refusing]))));
+    steps.push(Step::Wait(pick(rng, &[0, 4_000])));
+    brokers.shuffle(rng);
+    for broker in brokers {
+        steps.extend([mend(broker), Step::Wait(pick(rng, &[0, 0, 5_000]))]);
+    }
+    // The longer time outlasts the wait for a broker that opens its port.
+    steps.extend(
+        hidden.into_iter().flat_map(|id| [Step::Wait(pick(rng, &[3_000, 16_000])), mend(id)]),
+    );
     steps.push(produce(topic));
     steps
 }

@@ -5,6 +5,7 @@ use yakt::metadata::{Incarnation, Uuid};
 
 use super::ballot::Ballot;
 use super::brokers::Broker;
+use super::marks::FormerPlace;
 use super::partitions::Partition;
 use super::{Answer, Model};
 
@@ -92,6 +93,7 @@ impl Model {
 
     /// Withdraws the trust in the replicas that broker `id` may have returned without messages.
     pub(super) fn distrust(&mut self, id: u32, has_other_disks: bool, is_clean: bool) {
+        let has_crashed = !is_clean && self.keeps_findings();
         for at in 0..self.partitions.len() {
             let it = self.partitions[at].clone();
             let is_empty = has_other_disks && it.directory(id) <= UNASSIGNED;
@@ -103,9 +105,15 @@ impl Model {
                 && (it.isr.contains(&id) || it.last_leader == Some(id))
             {
                 self.note_empty(at, it, id);
+            } else if has_crashed && it.replicas.len() > 1 && it.isr.contains(&id) {
+                let isr = it.isr.iter().copied().filter(|other| *other != id).collect();
+                self.hold(at, Partition { isr, ..it }, Ballot::suspecting(id));
             } else if it.elr.contains(&id) && (is_empty || !is_clean) {
                 self.hold(at, it, Ballot::suspecting(id));
             }
+        }
+        for (_, place) in self.marks.iter_mut().filter(|(it, _)| has_crashed && it.1 == id) {
+            *place = FormerPlace::LastLeader.min(*place);
         }
     }
 

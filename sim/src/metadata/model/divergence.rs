@@ -40,10 +40,18 @@ impl Model {
             return Ok(None);
         }
         self.rescue.diverged.insert(id, fetch == DivergentFetch::Reset);
-        if fetch != DivergentFetch::Ahead {
-            self.dispute(id);
-            return Ok(None);
+        if fetch == DivergentFetch::Reset {
+            self.findings.ahead.remove(&id);
         }
+        if fetch == DivergentFetch::Ahead {
+            self.leave_as_follower(id);
+        } else {
+            self.dispute(id);
+        }
+        Ok(None)
+    }
+
+    pub(super) fn leave_as_follower(&mut self, id: u32) {
         for at in 0..self.partitions.len() {
             let it = self.partitions[at].clone();
             if it.isr.contains(&id) && it.leader.is_some_and(|leader| leader != id) {
@@ -51,7 +59,6 @@ impl Model {
                 self.leave_isr(at, Partition { epoch, leader_epoch, ..it }, id);
             }
         }
-        Ok(None)
     }
 
     /// Broker `id` has registered anew.

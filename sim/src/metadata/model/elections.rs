@@ -44,7 +44,8 @@ impl Model {
             Some(*id) != ballot.leaving
                 && self.is_active(*id)
                 && self.is_online(next, *id)
-                && (!self.misses_records(*id) || before.leader == Some(*id))
+                && (!(self.misses_records(*id) || self.is_held(before))
+                    || before.leader == Some(*id))
         };
         let candidates = if next.isr.is_empty() { &next.elr } else { &next.isr };
         let first = next.replicas.first().filter(|_| ballot.prefers_first);
@@ -79,12 +80,8 @@ impl Model {
     }
 
     /// Whether the controller may hold an unclean election by itself.
-    pub(super) fn elects_uncleanly(&self, topic: Uuid, id: PartitionId) -> bool {
-        let found = self.partition(topic, id).map(|at| &self.partitions[at]);
-        found.is_ok_and(|it| {
-            it.leader.is_none()
-                && self.allows_any(topic, it.isr.iter().chain(&it.elr).chain(&it.last_leader))
-        })
+    pub(super) fn elects_uncleanly(&self, it: &Partition) -> bool {
+        self.allows_any(it.topic, it.isr.iter().chain(&it.elr).chain(&it.last_leader))
     }
 
     /// Takes broker `id` out of the ISRs of the partitions that `concerns` selects.

@@ -102,6 +102,17 @@ impl Model {
         Ok(self.features.iter().find(|it| it.name == change.name.as_str()).map(Feature::record))
     }
 
+    /// The nodes' own step. It lowers the minimum of no broker.
+    pub(super) fn turn_on_eligible(&mut self) -> Answer {
+        let highest = self.live_ids().map(|id| self.minimum_of(id)).max();
+        let fits = highest.is_some_and(|it| self.default_minimum().is_none_or(|all| it <= all));
+        if !self.findings.wants_eligible || !fits {
+            return Err("unsupported_version");
+        }
+        let name = ELR.parse().expect("a legal name");
+        self.update_features(&[UpdateFeature { name, level: 1, allow_downgrade: false }])
+    }
+
     /// In Kafka's protocol, a downgrade must not raise a level.
     pub(super) fn update_features(&mut self, changes: &[UpdateFeature]) -> Answer {
         for change in changes {
@@ -122,8 +133,12 @@ impl Model {
             return Err("unsupported_version");
         }
         if after(ELR) > 0 && !self.keeps_elr() {
+            if self.version >= 5 && self.assumed_min_isr().is_some() {
+                return Err("unsupported_version");
+            }
             self.unify_isr_min();
         }
+        self.findings.wants_eligible &= changes.iter().all(|it| it.name.as_str() != ELR);
         for UpdateFeature { name, level, .. } in changes {
             if !self.features.iter().any(|it| it.name == name.as_str() && it.level == *level) {
                 self.set_level(name.as_str(), *level);

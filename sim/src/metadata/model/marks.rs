@@ -1,6 +1,8 @@
 //! The replicas whose directories were lost, and the elections that wait for a comparison of logs:
 //! `docs/kafka/elections.md`.
 
+use yakt::internal::metadata::Standing;
+
 use super::Model;
 use super::partitions::Partition;
 
@@ -28,13 +30,20 @@ impl Model {
             None if it.isr.contains(&id) || (is_clean && it.elr.contains(&id)) => {
                 FormerPlace::Complete
             }
-            None if it.last_leader == Some(id) => FormerPlace::LastLeader,
+            None if it.last_leader == Some(id) || self.standing(it, id) == Some(Standing::Last) => {
+                FormerPlace::LastLeader
+            }
             _ => FormerPlace::Behind,
         };
         if it.replicas.contains(&id) && it.replicas.len() > 1 {
             let known = self.marks.entry((it.key(), id)).or_insert(place);
             *known = place.max(*known);
         }
+    }
+
+    /// Whether the replica on broker `id` has lost its directory, and has not been in sync since.
+    pub(crate) fn is_displaced(&self, key: (yakt::metadata::Uuid, u32), id: u32) -> bool {
+        self.marks.contains_key(&(key, id))
     }
 
     pub(super) fn update_marks(&mut self, it: &Partition) {

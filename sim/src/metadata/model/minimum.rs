@@ -30,16 +30,34 @@ fn moved(it: &Partition) -> Partition {
 }
 
 impl Model {
+    fn stored_minimum(&self, owner: &ConfigResource) -> Option<usize> {
+        meaning(MINIMUM, self.value(owner, MINIMUM)?).trim().parse().ok()
+    }
+
+    pub(super) fn default_minimum(&self) -> Option<usize> {
+        self.stored_minimum(&ConfigResource::Broker(None))
+    }
+
+    /// The stored minimum that overrides the file of broker `id`.
+    fn dynamic_minimum(&self, id: u32) -> Option<usize> {
+        let own = self.stored_minimum(&ConfigResource::Broker(id.try_into().ok()));
+        own.or_else(|| self.default_minimum())
+    }
+
+    /// The minimum of broker `id` for the topics that have none.
+    pub(super) fn minimum_of(&self, id: u32) -> usize {
+        self.dynamic_minimum(id).or(self.file_of(id).map(|it| it.min_isr as usize)).unwrap_or(1)
+    }
+
+    pub(super) fn has_overridden_file(&self) -> bool {
+        self.live_ids()
+            .any(|id| self.file_of(id).is_some_and(|it| self.minimum_of(id) < it.min_isr as usize))
+    }
+
     /// The highest `min.insync.replicas` of a topic at any of these leaders.
     pub(crate) fn strictest_minimum(&self, topic: Uuid, leaders: &[u32]) -> usize {
-        let topic = self.topic_resource(topic);
-        let at = |leader: &u32| {
-            let brokers = [(*leader).try_into().ok(), None].map(ConfigResource::Broker);
-            let stored =
-                topic.iter().chain(&brokers).find_map(|owner| self.value(owner, MINIMUM))?;
-            meaning(MINIMUM, stored).trim().parse().ok()
-        };
-        leaders.iter().filter_map(at).max().unwrap_or(1)
+        let own = self.topic_resource(topic).and_then(|it| self.stored_minimum(&it));
+        leaders.iter().map(|id| own.unwrap_or_else(|| self.minimum_of(*id))).max().unwrap_or(1)
     }
 
     /// Whether `leader` refuses a write with `in_sync` replicas in the ISR, as Kafka's `Partition` does.
@@ -56,7 +74,8 @@ impl Model {
 
     pub(crate) fn assumed_min_isr(&self) -> Option<usize> {
         let is_stored = self.value(&ConfigResource::Broker(None), MINIMUM).is_some();
-        (self.kafka.is_some() && !is_stored).then_some(1)
+        let are_read = self.live_ids().map(|id| self.file_of(id).is_some()).min() == Some(true);
+        (self.kafka.is_some() && !is_stored && !are_read).then_some(1)
     }
 
     fn service(&self, it: &Partition, down: &[u32]) -> Service {

@@ -19,6 +19,7 @@ use yakt::metadata::{BrokerRef, Uuid};
 
 use self::brokers::Broker;
 use self::features::Feature;
+pub(crate) use self::full_isr::Members;
 use self::jobs::{Jobs, Promises};
 use self::kafka::Kafka;
 pub(crate) use self::partitions::Partition;
@@ -32,6 +33,8 @@ mod directories;
 mod divergence;
 mod elections;
 mod features;
+mod findings;
+mod full_isr;
 mod guard_rails;
 pub(crate) mod jobs;
 pub(crate) mod kafka;
@@ -108,6 +111,8 @@ pub(crate) struct Model {
     losses: Vec<u32>,
     /// The replicas that have lost their directories, by partition and broker, until they are in sync.
     marks: BTreeMap<((Uuid, u32), u32), marks::FormerPlace>,
+    pub(crate) members: Members,
+    pub(crate) findings: findings::Findings,
     pub(crate) rescue: divergence::Rescue,
     /// The rule that the placement of the last command broke.
     pub(crate) misplaced: Option<String>,

@@ -336,8 +336,16 @@ impl Model {
             if !next.moves() {
                 return Err("no_reassignment");
             }
+            let is_witness = |id: &u32| {
+                self.rescue.witnesses.contains(&(next.key(), *id)) || self.has_diverged(*id)
+            };
+            let origin = next.origin();
+            let mut dropped = next.replicas.iter().filter(|id| !origin.contains(id));
+            if self.version >= 5 && dropped.any(is_witness) {
+                return Err("invalid_assignment");
+            }
             ballot = Ballot::USUAL;
-            next.replicas = next.origin();
+            next.replicas = origin;
             next.origin = None;
             next.isr.retain(|id| next.replicas.contains(id));
             if next.isr.is_empty() {

@@ -35,6 +35,12 @@ impl Model {
         self.brokers.iter().filter(|it| it.status != "CLOSED" && self.takes_replicas(it.id))
     }
 
+    /// Whether a placement prefers a broker. One that lags counts only if all active ones do.
+    fn is_available(&self, it: &Broker) -> bool {
+        let is_current = |it: &Broker| it.is_active() && !self.lags(it.id);
+        is_current(it) || (it.is_active() && !self.usable().any(is_current))
+    }
+
     /// The replicas of the new partitions `ids`. Notes a rule that they break in `misplaced`.
     pub(super) fn placement(
         &mut self,
@@ -71,11 +77,11 @@ impl Model {
         if used.len() != list.len() {
             return Err("the replicas must be distinct registered brokers without a cordon");
         }
-        if !list.first().is_some_and(|id| self.is_active(*id)) {
+        if !list.first().and_then(|id| self.latest(*id)).is_some_and(|it| self.is_available(it)) {
             return Err("the first replica must be active");
         }
         let leads = |id: u32| leaders.iter().filter(|leader| **leader == id).count();
-        if self.usable().any(|it| it.is_active() && leads(it.id) < leads(list[0])) {
+        if self.usable().any(|it| self.is_available(it) && leads(it.id) < leads(list[0])) {
             return Err("another active broker leads fewer partitions of the topic");
         }
         let in_rack = |of: &Broker| used.iter().filter(|it| it.rack == of.rack).count();
@@ -84,7 +90,7 @@ impl Model {
                 return Err("another broker would spread the replicas over more racks");
             }
             let is_as_even = one.rack == other.rack || in_rack(other) < in_rack(one);
-            if is_as_even && other.is_active() && !one.is_active() {
+            if is_as_even && self.is_available(other) && !self.is_available(one) {
                 return Err("an active broker could replace an inactive one");
             }
         }
@@ -96,7 +102,7 @@ impl Model {
         if self.brokers.iter().any(|it| it.status != "CLOSED" && !it.rack.is_empty()) {
             return Ok(());
         }
-        let active = || self.usable().filter(|it| it.is_active()).map(|it| it.id);
+        let active = || self.usable().filter(|it| self.is_available(it)).map(|it| it.id);
         for leader in active() {
             let count = |next| lists.iter().filter(|it| it.starts_with(&[leader, next])).count();
             let counts: Vec<_> = active().filter(|next| *next != leader).map(count).collect();

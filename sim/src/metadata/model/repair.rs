@@ -94,18 +94,12 @@ impl Model {
     fn install(&mut self, change: &ChosenLeaders, choice: &ChosenLeader) -> Option<usize> {
         let (at, mut next) = self.revived(&choice.revival)?;
         let before = &self.partitions[at];
-        let runs = |id: &u32| {
-            self.is_electable(*id) && self.is_online(before, *id) && !self.is_awaited(*id)
-        };
+        let runs = |id: &u32| self.runs(before, *id);
         let regained = self.former_place(before, choice.revival.leader.get()).filter(|_| {
             choice.is_proven
                 && !self.rescue.witnesses.contains(&(before.key(), choice.revival.leader.get()))
         });
-        let is_last_hope =
-            before.isr.is_empty() && before.elr.is_empty() && before.last_leader.iter().any(runs);
-        let is_usual = is_last_hope
-            || (self.elects_uncleanly(before.topic, choice.revival.partition_id)
-                && before.replicas.iter().any(runs))
+        let is_usual = self.is_election_due(before.key())
             || (regained > Some(FormerPlace::Behind) && before.replicas.iter().all(runs));
         let is_allowed = change.cause != ElectionCause::Automatic
             || self.may_settle(before, runs).unwrap_or(is_usual);
@@ -117,6 +111,7 @@ impl Model {
         let complete = if before.isr.is_empty() { &before.elr } else { &before.isr };
         if regained == Some(FormerPlace::Complete)
             || complete.contains(&choice.revival.leader.get())
+            || self.is_intact(before, choice.revival.leader.get())
         {
             next.recovering = before.recovering;
         }

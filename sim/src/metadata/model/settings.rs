@@ -336,7 +336,8 @@ impl Model {
     /// The value of a numeric config, which is 1 by default.
     pub(crate) fn number(&self, name: &str) -> u32 {
         let value = self.value(&ConfigResource::Broker(None), name).or_else(|| self.fallback(name));
-        value.and_then(|value| meaning(name, value).parse().ok()).unwrap_or(1)
+        let in_files = || self.live_ids().filter_map(|id| self.file_of(id)?.value(name)).max();
+        value.map_or_else(in_files, |value| meaning(name, value).parse().ok()).unwrap_or(1)
     }
 
     /// Whether a topic may have leaders that are not in sync.

@@ -168,6 +168,9 @@ impl Model {
         if self.forbids_deletion() {
             return Err("topic_deletion_disabled");
         }
+        if self.has_witness() {
+            return Err("policy_violation");
+        }
         self.allow_deletion(&self.topics[at].1)?;
         let (_, name, _) = self.topics.remove(at);
         self.drop_configs(&name);

@@ -77,7 +77,7 @@ fn action_of(command: &Proposed) -> Option<&'static str> {
             K::InstallLeaders(_) => "elect_leaders",
             K::Register { .. } => "register_broker",
             K::AlterConfigs { .. } | K::ForwardConfigs { .. } => "alter_configs",
-            K::UpdateFeatures(_) => "update_features",
+            K::UpdateFeatures(_) | K::TurnOnEligible => "update_features",
             K::ReassignEqually(_) => "reassign_partition",
             K::AlterAcls { exist: true, .. } => "create_acls",
             K::AlterAcls { exist: false, .. } => "delete_acls",

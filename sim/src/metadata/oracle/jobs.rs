@@ -1,11 +1,13 @@
-//! The answers about jobs, cordons and healing. A write shows its job as it is at some time after the command.
+//! The answers about jobs, cordons, healing and manual moves. A write shows its job as it is at some
+//! time after the command.
 
 use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
 use yakt::internal::kafka::inspect::Proposed;
 use yakt::internal::metadata::{
-    HealChange, HealSettings, JobChange, JobGoal, JobPace, KafkaChange, ScopedGoal,
+    Change, HealChange, HealSettings, JobChange, JobGoal, JobPace, KafkaChange, ReassignPartition,
+    ScopedGoal,
 };
 use yakt::metadata::Uuid;
 
@@ -56,13 +58,22 @@ fn intent(exchange: &Exchange, topic: Uuid) -> Option<JobChange> {
     })
 }
 
+fn move_in(exchange: &Exchange) -> Option<ReassignPartition> {
+    if let Change::ReassignPartition(it) = super::intent::of(exchange)? { Some(it) } else { None }
+}
+
 pub(super) fn is_write(exchange: &Exchange) -> bool {
-    intent(exchange, Uuid::nil()).is_some()
+    intent(exchange, Uuid::nil()).is_some() || move_in(exchange).is_some()
 }
 
 /// Whether `exchange` asks for `logged`. Only its answer shows whether the topic is the right one.
 pub(super) fn is_meant(exchange: &Exchange, logged: &JobChange) -> bool {
+    let is_forced = || fields(exchange)["force"] == true;
     let topic = match logged {
+        JobChange::ForceMove(it) => return move_in(exchange).as_ref() == Some(it) && is_forced(),
+        JobChange::RefuseMove { topic, .. } => {
+            return move_in(exchange).is_some_and(|it| it.topic == *topic) && !is_forced();
+        }
         JobChange::Start { goal: JobGoal::Replicate { topic, .. }, .. } => *topic,
         _ => Uuid::nil(),
     };
@@ -72,11 +83,14 @@ pub(super) fn is_meant(exchange: &Exchange, logged: &JobChange) -> bool {
 impl Oracle {
     /// The claim of a write. `None` if the log alone explains the answer.
     pub(super) fn claim_of_job<'a>(
-        &self,
+        &'a self,
         exchange: &'a Exchange,
         answer: &'a Answer,
         states: RangeInclusive<usize>,
     ) -> Result<Option<Claim<'a>>, String> {
+        if let Some(asked) = move_in(exchange) {
+            return self.claim_of_move(exchange, asked, answer, states);
+        }
         if let Some(JobChange::Alter { action: None, pace, .. }) = intent(exchange, Uuid::nil())
             && pace == JobPace::default()
         {
@@ -101,6 +115,32 @@ impl Oracle {
             }
             (None, _) => Err("no command in the log explains the success".to_owned()),
         }
+    }
+
+    /// A node may put another command in the place of a manual move.
+    fn claim_of_move<'a>(
+        &'a self,
+        exchange: &'a Exchange,
+        asked: ReassignPartition,
+        answer: &'a Answer,
+        states: RangeInclusive<usize>,
+    ) -> Result<Option<Claim<'a>>, String> {
+        let is_replaced = !exchange.only_validates()
+            && self.log[*states.start()..*states.end()].iter().any(|it| {
+                let logged = job_change_in(&it.command.content);
+                it.has_answer(answer) && logged.is_some_and(|logged| is_meant(exchange, logged))
+            });
+        let is_vetoed = answer.body["detail"].as_str().is_some_and(|it| it.contains("--force"));
+        if is_vetoed && (is_replaced || exchange.only_validates()) {
+            return Ok(Some(Claim::new(states, move |model| {
+                same(
+                    "whether the move is refused",
+                    &json!(true),
+                    &json!(model.may_refuse_move(&asked)),
+                )
+            })));
+        }
+        if is_replaced { Ok(None) } else { self.claim_of_write(exchange, answer, states) }
     }
 }
 

@@ -12,7 +12,7 @@
 //! | `watches` | a stream has exactly the records that its filter selects |
 //! | `jobs` | the answers about jobs and cordons |
 //! | `kafka` | the fields and kinds that only Kafka mode shows |
-//! | `safety` | stops of brokers, the minimum ISR, and guard rails |
+//! | `safety` | stops of brokers, the minimum ISR, guard rails, and accepted risks |
 //! | `switches` | the commands and answers beside Kafka's own controllers |
 //! | `history` | the entry of each command, and the pages of the history |
 //! | `beliefs` | the statements of the library's client |
@@ -35,7 +35,7 @@ pub(super) use self::writes::{asks_for, placement_by_proposer};
 use super::Metadata;
 use super::model::kafka::inherit::Inheritance;
 use super::model::kafka::records::same_records;
-use super::model::{Answer, Command, Model, Placed, change_in, placed};
+use super::model::{Answer, Command, Members, Model, Placed, change_in, placed};
 use crate::check::facts::Facts;
 use crate::check::linear::brief;
 use crate::check::operators::SLACK_NANOS;
@@ -94,6 +94,7 @@ pub(super) struct Logged {
     stamp: u64,
     pub(super) command: Command,
     pub(super) placed: Placed,
+    members: Members,
     pub(super) answer: Answer,
     /// The offset of the first record.
     offset: u64,
@@ -117,6 +118,7 @@ impl Logged {
             Some(it) => model.inherit(&self.command, it),
             None => model.apply(&self.command, &self.placed),
         });
+        model.members.clone_from(&self.members);
     }
 }
 
@@ -203,6 +205,7 @@ impl Oracle {
             Some(it) => self.model.inherit(&command, it),
             None => self.model.apply(&command, &placed),
         };
+        self.model.load_members(state);
         let is_passive = self.model.is_passive();
         let objects = (inheritance.is_some() && !is_passive).then(|| self.model.image(false));
         for event in self.model.promises.iter_mut().flat_map(|it| it.events.drain(..)) {
@@ -219,6 +222,7 @@ impl Oracle {
             stamp,
             command,
             placed,
+            members: self.model.members.clone(),
             answer,
             offset,
             recovering: history::recovering_in(&records, &self.model),
@@ -355,8 +359,8 @@ impl Oracle {
             Ok(vec![self.claim_of_history(exchange, answer, states)])
         } else if exchange.request.method == Method::GET {
             Ok(self.claim_of_read(exchange, answer, states)?.into_iter().collect())
-        } else if exchange.path() == super::safety::ALTER_RAILS {
-            Ok(self.claim_of_rails(exchange, answer, states)?.into_iter().collect())
+        } else if let Some(asked) = safety::precaution_in(exchange) {
+            Ok(self.claim_of_precaution(exchange, asked, answer, states)?.into_iter().collect())
         } else if exchange.path() == "/broker_heartbeat" {
             Ok(vec![self.claim_of_heartbeat(exchange, answer, states, facts)])
         } else {

@@ -2,14 +2,14 @@
 
 use std::ops::RangeInclusive;
 
-use serde_json::{Value, json};
+use serde_json::{Value, from_value, json};
 use yakt::internal::kafka::inspect::Proposed;
 use yakt::internal::metadata::KafkaChange;
-use yakt::metadata::GuardRailsChange;
 
 use super::{Checked, Claim, Oracle, intent, items, parameter, same, same_items};
 use crate::check::operators::SLACK_NANOS;
-use crate::metadata::model::{Model, micros};
+use crate::metadata::model::{Model, Placed, micros};
+use crate::metadata::safety::ALTER_RAILS;
 use crate::record::exchanges::{Effect, Exchange};
 use crate::record::request::Answer;
 
@@ -21,10 +21,24 @@ fn named(exchange: &Exchange) -> Vec<u32> {
     ids.filter_map(|id| id.parse().ok()).collect()
 }
 
+/// The command of a request that sets a precaution, or gives one up.
+pub(super) fn precaution_in(exchange: &Exchange) -> Option<KafkaChange> {
+    let fields = || intent::fields(exchange).clone();
+    match exchange.path() {
+        ALTER_RAILS => from_value(fields()).map(KafkaChange::AlterGuardRails).ok(),
+        "/alter_election_rule" => {
+            from_value(fields()["rule"].take()).map(KafkaChange::SetElectionRule).ok()
+        }
+        "/dismiss_broker" => {
+            from_value(fields()["brokerId"].take()).map(KafkaChange::DismissBroker).ok()
+        }
+        _ => None,
+    }
+}
+
 /// The model knows no heartbeats, so it takes the silent brokers from the answer.
 pub(super) fn check_stop(model: &Model, exchange: &Exchange, body: &Value) -> Checked {
-    let silent: Vec<u32> =
-        serde_json::from_value(body["silentBrokers"].clone()).unwrap_or_default();
+    let silent: Vec<u32> = from_value(body["silentBrokers"].clone()).unwrap_or_default();
     let all = match model.endangered(&named(exchange), &silent) {
         Ok(all) => all,
         Err(code) => return same("the error code", &body["code"], &json!(code)),
@@ -40,6 +54,10 @@ pub(super) fn check_stop(model: &Model, exchange: &Exchange, body: &Value) -> Ch
         } else if !silent.contains(id) {
             return Err(format!("the answer counts on broker {id}, which gets no metadata"));
         }
+    }
+    if let Some(id) = model.lagging_brokers().find(|id| !named.contains(id) && !silent.contains(id))
+    {
+        return Err(format!("the answer counts on broker {id}, which lags"));
     }
     let told = ["canStop", "offline", "belowMinIsr", "unavoidable"].map(|name| &body[name]);
     same(
@@ -110,22 +128,24 @@ impl Oracle {
         }))
     }
 
-    /// A change of the guard rails is in the log with the request's values, unless it is a validation.
-    pub(super) fn claim_of_rails<'a>(
+    /// The command is in the log with the request's values, unless it is a validation.
+    pub(super) fn claim_of_precaution<'a>(
         &self,
         exchange: &Exchange,
+        asked: KafkaChange,
         answer: &'a Answer,
         states: RangeInclusive<usize>,
     ) -> Result<Option<Claim<'a>>, String> {
-        let asked: GuardRailsChange = serde_json::from_value(intent::fields(exchange).clone())
-            .map_err(|error| error.to_string())?;
-        let code = &answer.body["code"];
+        let (content, code) = (Proposed::Kafka(asked), &answer.body["code"]);
         if exchange.only_validates() {
             return Ok(Some(Claim::new(states, move |model| {
-                same("the error code", code, &json!(model.copy().alter_guard_rails(&asked).err()))
+                same(
+                    "the error code",
+                    code,
+                    &json!(model.copy().run(&content, &Placed::new()).err()),
+                )
             })));
         }
-        let content = Proposed::Kafka(KafkaChange::AlterGuardRails(asked));
         let is_logged = self.log[*states.start()..*states.end()]
             .iter()
             .any(|it| it.command.content == content && json!(it.answer.as_ref().err()) == *code);

@@ -120,9 +120,8 @@ pub(in crate::metadata) fn asks_for(exchange: &Exchange, logged: &Proposed) -> b
             Proposed::Plain(logged) => {
                 intent::of(exchange).is_some_and(|asked| intent::is_meant(&asked, logged))
             }
-            Proposed::Kafka(KafkaChange::AlterGuardRails(change)) => {
-                let asked = serde_json::from_value(intent::fields(exchange).clone()).ok();
-                exchange.path() == "/alter_guard_rails" && asked.as_ref() == Some(change)
+            Proposed::Kafka(logged) if let Some(asked) = super::safety::precaution_in(exchange) => {
+                asked == *logged
             }
             Proposed::Kafka(KafkaChange::Job(logged)) => jobs::is_meant(exchange, logged),
             Proposed::Kafka(KafkaChange::AlterScram { user, changes }) => {

@@ -159,8 +159,9 @@ mod tests {
         ];
         let precautions = ["alter_guard_rails"];
         let in_takeover = ["freeze_kafka", "hand_back_kafka", "take_over_kafka", "thaw_kafka"];
-        // No scenario sends these with keys. They share their code for keys with a takeover.
-        let untried = ["confirm_stopped", "retire_signposts"];
+        // No scenario sends these with keys. They share that code with a takeover, or with guard rails.
+        let untried =
+            ["alter_election_rule", "confirm_stopped", "dismiss_broker", "retire_signposts"];
         let document: Value = serde_json::from_str(yakt::internal::kraft::openapi()).unwrap();
         let paths = document["paths"].as_object().unwrap().iter();
         let keyed = paths.filter(|(_, it)| it.to_string().contains("\"Idempotency-Key\""));

@@ -132,6 +132,7 @@ impl Run {
             // histories with the leader's.
             rt::sleep::<SimEnv>(FORK_NOTICE_LIMIT).await;
             self.cluster.check_equal_states()?;
+            self.cluster.check_witnesses().await?;
             self.unrecoverable = true;
         } else {
             let exchanges = self.cluster.exchanges().all();

@@ -54,6 +54,11 @@ pub(crate) enum Command {
         #[arg(value_name = "BROKER", value_delimiter = ',', required = true)]
         brokers: Vec<BrokerRef>,
     },
+    /// Give up the changes that a broker has, and that the nodes have lost
+    Dismiss {
+        /// The broker's id
+        broker: BrokerRef,
+    },
     /// Unregister a broker permanently. The partitions that it leads get new leaders where possible
     Remove {
         /// The broker's id
@@ -125,6 +130,7 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
             let lost = find_ids(&client, &brokers).await?;
             super::repair::run(&common, &client, &lost).await
         }
+        Command::Dismiss { broker } => dismiss(&common, &client, broker).await,
         Command::Remove { broker } => {
             if let Some(found) = client.broker(broker).await? {
                 if found.fields.is_closed() {
@@ -142,6 +148,24 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
                 .print_change(&record, format_args!("broker {broker} is unregistered, and closed"))
         }
     }
+}
+
+async fn dismiss(
+    common: &Common,
+    client: &Client<TokioEnv>,
+    broker: BrokerRef,
+) -> Result<(), Failure> {
+    let id = find(client, broker).await?.fields.broker_id;
+    client.clone().validating_only().dismiss_broker(id).await?;
+    common.confirm_loss(format_args!(
+        "Broker {id} will delete the topics and replicas that only the lost changes have created. \
+         Give these changes up?"
+    ))?;
+    client.dismiss_broker(id).await?;
+    let sentence = format_args!(
+        "broker {id} is dismissed; restart it without its folder __cluster_metadata-0"
+    );
+    common.print_change(&json!({ "brokerId": id }), sentence)
 }
 
 async fn find(

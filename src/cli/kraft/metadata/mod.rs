@@ -15,6 +15,7 @@ mod can_stop;
 pub(super) mod configs;
 mod cordons;
 mod elect;
+pub(super) mod election_rule;
 mod eligible;
 pub(super) mod features;
 mod folders;

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
+use serde_json::json;
 
 use super::listing::{Listing, Troubled, find};
 use super::{Args, Common, Failure, elect, ids};
 use crate::env::TokioEnv;
-use crate::kraft::api::{DiskList, ReassignPartitionRequest, Replicas};
+use crate::kraft::api::ReassignPartitionRequest;
 use crate::kraft::client::Client;
-use crate::kraft::metadata::{BrokerRef, PartitionId, TopicName, Uuid};
+use crate::kraft::metadata::{BrokerRef, PartitionId, PartitionRecord, Stamped, TopicName};
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -31,7 +32,7 @@ pub(crate) enum Command {
         /// The brokers that hold the partition afterwards, the preferred leader first
         #[arg(long, value_name = "ID,…", value_delimiter = ',', required = true)]
         to: Vec<BrokerRef>,
-        /// Move it even if a broker's disk lacks the room
+        /// Move it even if that fills a disk, or deletes replicas of an offline partition
         #[arg(long)]
         force: bool,
     },
@@ -57,12 +58,13 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         Command::Move { topic, partition, to, force } => {
             let partition_id = PartitionId::try_from(partition)?;
             let uuid = find(&client, &topic).await?.topic.fields.uuid;
-            if !force {
-                check_room(&client, uuid, partition_id, &to).await?;
+            let mut request =
+                json!({ "topicUUID": uuid, "partitionId": partition_id, "replicas": to });
+            if force {
+                request["force"] = json!(true);
             }
-            let replicas = Some(to.into_iter().collect::<Replicas>());
-            let request = ReassignPartitionRequest { topic: uuid, partition_id, replicas };
-            let record = client.reassign_partition(&request).await?;
+            let record: Stamped<PartitionRecord> =
+                client.change("/reassign_partition", &request).await?;
             let waits = record.fields.leader.is_none();
             let note = if waits {
                 " once it has a leader; see `yakt partitions elect --help`"
@@ -81,28 +83,6 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
             common.print_change(&record, sentence)
         }
     }
-}
-
-/// Refuses a move that would fill a disk, because that broker would exit.
-async fn check_room(
-    client: &Client<TokioEnv>,
-    topic: Uuid,
-    partition: PartitionId,
-    targets: &[BrokerRef],
-) -> Result<(), Failure> {
-    let path = format!("/describe_disks?topicUUID={topic}&partitionId={}", partition.get());
-    let too_full = client.get::<DiskList>(&path).await?.too_full;
-    for target in targets.iter().filter(|_| !too_full.is_empty()) {
-        let id = client.broker(*target).await?.map(|it| it.fields.broker_id);
-        if let Some(id) = id.filter(|id| too_full.contains(id)) {
-            return Err(format!(
-                "broker {id} lacks room: this copy and the running ones would leave less than 5% of \
-                 a disk free. Choose another broker, or add --force"
-            )
-            .into());
-        }
-    }
-    Ok(())
 }
 
 async fn list_moves(common: &Common, client: &Client<TokioEnv>) -> Result<(), Failure> {

@@ -3,15 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Comparer, Comparison, FIRST_BEAT_LIMIT, START_LIMIT};
+use super::{Comparer, Comparison, FIRST_BEAT_LIMIT, STALL_LIMIT, START_LIMIT};
 use crate::env::{Env, rt};
 use crate::kraft::api::ELECTIONS_MAX;
 use crate::kraft::controller::CHANGE_LIMIT;
 use crate::kraft::metadata::{
-    ChosenLeader, ChosenLeaders, Command, ElectionCause, Mandate, PartitionKey, State, Timestamp,
+    ChosenLeader, ChosenLeaders, Command, ElectionCause, ElectionRule, Mandate, PartitionKey,
+    State, Timestamp,
 };
 use crate::node::{Consistency, Node};
 use crate::probe::sometimes;
+use crate::quiet::Quiet;
 use crate::raft::Term;
 
 /// Longest wait for the answers of one round.
@@ -24,7 +26,10 @@ const WAIT_LIMIT: Duration = START_LIMIT.saturating_mul(2);
 const WAITING_PAUSE: Duration = Duration::from_millis(500);
 
 /// Pause before brokers are asked again for answers without which no replica may lead.
-const FAILURE_PAUSE: Duration = Duration::from_secs(10);
+const FAILURE_PAUSE: Duration = Duration::from_secs(2);
+
+/// Pause before logs that contradict each other are compared again.
+const FORK_PAUSE: Duration = Duration::from_secs(10);
 
 /// The last attempt for a partition that is still offline.
 struct Attempt<I> {
@@ -43,6 +48,7 @@ pub(in crate::kraft::controller) struct AutomaticElections<'a, E: Env> {
     comparer: &'a Comparer,
     elected: rt::Instant<E>,
     attempts: BTreeMap<PartitionKey, Attempt<rt::Instant<E>>>,
+    failures: Quiet<rt::Instant<E>>,
 }
 
 impl<'a, E: Env> AutomaticElections<'a, E> {
@@ -51,7 +57,14 @@ impl<'a, E: Env> AutomaticElections<'a, E> {
         term: Term,
         comparer: &'a Comparer,
     ) -> Self {
-        Self { node, term, comparer, elected: rt::now::<E>(), attempts: BTreeMap::new() }
+        Self {
+            node,
+            term,
+            comparer,
+            elected: rt::now::<E>(),
+            attempts: BTreeMap::new(),
+            failures: Quiet::default(),
+        }
     }
 
     /// Tries each election that `state` calls for. Returns whether only a change of the metadata can
@@ -88,13 +101,16 @@ impl<'a, E: Env> AutomaticElections<'a, E> {
             keys.iter().filter_map(|(topic, id)| view.state.vacancy(topic, *id)).collect();
         let compared =
             self.comparer.compare(self.node, &view.state, vacancies, PATIENCE).await.ok()?;
-        let asked = view.state.last_stamp();
+        let (asked, rule) = (view.state.last_stamp(), view.state.election_rule());
         drop(view);
-        let choices: Vec<_> = compared.iter().filter_map(|it| self.choose(it)).collect();
+        let choices: Vec<_> = compared.iter().filter_map(|it| self.choose(it, rule)).collect();
         let name =
             |it: &Comparison| format!("{}-{}", it.vacancy.topic.fields.name, it.vacancy.key().1);
-        if let Some(it) = compared.iter().find(|it| it.is_guess() && it.starting.is_none()) {
+        if let Some(it) = compared.iter().find(|it| it.is_guess() && it.starting.is_none())
+            && let Some(omitted_lines) = self.failures.note(rt::now::<E>())
+        {
             tracing::warn!(
+                omitted_lines,
                 partition = name(it),
                 reason = it.answers(),
                 "cannot compare the logs of replicas"
@@ -114,12 +130,12 @@ impl<'a, E: Env> AutomaticElections<'a, E> {
             choices,
         });
         self.node.propose_extension_in(self.term, &change, CHANGE_LIMIT).await.ok()?.ok()?;
-        tracing::info!(partitions, "held a round of unclean elections");
+        tracing::info!(partitions, "elected leaders after a comparison of logs");
         Some(())
     }
 
     /// The choice for one partition, if its mandate allows one now. Plans the next attempt.
-    fn choose(&mut self, it: &Comparison) -> Option<ChosenLeader> {
+    fn choose(&mut self, it: &Comparison, rule: ElectionRule) -> Option<ChosenLeader> {
         let (now, attempt) = (rt::now::<E>(), self.attempts.get_mut(&it.vacancy.key())?);
         let (mandate, leader) = (it.vacancy.mandate?, it.leader()?);
         // A new leader does not know yet which fenced brokers are starting.
@@ -128,10 +144,15 @@ impl<'a, E: Env> AutomaticElections<'a, E> {
         sometimes!("an election waits for a starting replica", waits);
         let choice = it.naming(leader);
         let regains = choice.is_proven && it.vacancy.claimants.contains(&leader);
+        let asks_again = rule == ElectionRule::Safe && now - attempt.begun < STALL_LIMIT;
         attempt.due = match mandate {
             _ if waits || it.is_unread() => Some(now + WAITING_PAUSE),
-            Mandate::LostClaim | Mandate::Dispute if it.is_guess() => Some(now + FAILURE_PAUSE),
-            Mandate::Dispute if !it.forks.is_empty() => Some(now + FAILURE_PAUSE),
+            Mandate::Crash | Mandate::LostClaim | Mandate::Dispute if it.is_guess() => {
+                sometimes!("an election waits for a replica that does not answer", true);
+                Some(now + FAILURE_PAUSE)
+            }
+            Mandate::AcceptedLoss if it.is_guess() && asks_again => Some(now + WAITING_PAUSE),
+            Mandate::Dispute if !it.forks.is_empty() => Some(now + FORK_PAUSE),
             Mandate::LostClaim if !regains => None,
             _ => return Some(choice),
         };

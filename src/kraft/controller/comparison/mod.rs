@@ -9,7 +9,7 @@
 //! | `mod` | asks the brokers, and finds those for which an election should wait |
 //! | `choice` | chooses the leader from the answers |
 //! | `forks` | finds the logs of two histories that contradict each other |
-//! | `misses` | remembers the brokers that have not answered |
+//! | `known`, `misses` | remember the answers, and the brokers that have not answered |
 //! | `automatic` | the controller's own elections |
 
 use std::collections::BTreeMap;
@@ -20,25 +20,29 @@ use futures_util::future::join_all;
 
 pub(super) use self::automatic::AutomaticElections;
 pub(crate) use self::choice::Comparison;
+use self::known::KnownLogs;
 use self::misses::Misses;
 use crate::env::{Env, rt};
-use crate::kraft::metadata::{BrokerId, BrokerStatus, LogEnd, State, Timestamp, Vacancy};
+use crate::kraft::metadata::{
+    BrokerId, BrokerStatus, ElectionRule, LogEnd, State, Timestamp, Vacancy,
+};
 use crate::machine::Replicated;
 use crate::node::{Node, ReadError, ServiceFuture};
 
 mod automatic;
 mod choice;
 mod forks;
+mod known;
 mod misses;
 
 /// Longest wait for a broker that recovers its logs, or that is slow to answer.
 const START_LIMIT: Duration = Duration::from_secs(30);
 
 /// The time in which an unfenced broker opens its port, and names the directories of its replicas.
-const OPENING_LIMIT: Duration = Duration::from_secs(10);
+pub(crate) const OPENING_LIMIT: Duration = Duration::from_secs(10);
 
-/// Longest wait for a running broker that has stopped answering, such as for its garbage collection.
-const STALL_LIMIT: Duration = Duration::from_secs(10);
+/// A running broker that does not answer is asked for this long, before an election may guess.
+const STALL_LIMIT: Duration = Duration::from_secs(30);
 
 /// A broker that has registered sends its first heartbeat within this time.
 const FIRST_BEAT_LIMIT: Duration = Duration::from_secs(3);
@@ -79,6 +83,7 @@ pub(crate) trait LogReader: Send + Sync {
 #[derive(Default)]
 pub(crate) struct Comparer {
     reader: OnceLock<Weak<dyn LogReader>>,
+    known: KnownLogs,
     misses: Misses,
 }
 
@@ -100,8 +105,9 @@ impl Comparer {
             return Ok(vacancies.into_iter().map(Comparison::unasked).collect());
         }
         let mut questions = BTreeMap::<_, Vec<_>>::new();
-        for vacancy in &vacancies {
-            for id in &vacancy.candidates {
+        let known: Vec<_> = vacancies.iter().map(|it| self.known.of(it)).collect();
+        for (vacancy, known) in vacancies.iter().zip(&known) {
+            for (id, _) in vacancy.candidates.iter().zip(known).filter(|it| it.1.is_none()) {
                 questions.entry(*id).or_default().push(LogQuestion {
                     vacancy,
                     limit: u64::MAX,
@@ -117,17 +123,17 @@ impl Comparer {
         let silences = super::silences(node, patience).await?;
         let mut answers: BTreeMap<_, _> =
             questions.into_iter().map(|(id, all)| (id, all.into_iter())).collect();
-        let compared = vacancies.iter().map(|vacancy| {
-            let logs = vacancy
-                .candidates
-                .iter()
-                .filter_map(|id| Some((*id, answers.get_mut(id)?.next()?.answer)));
+        let compared = vacancies.iter().zip(known).map(|(vacancy, known)| {
+            let logs = vacancy.candidates.iter().zip(known).filter_map(|(id, known)| {
+                Some((*id, known.map(Ok).or_else(|| Some(answers.get_mut(id)?.next()?.answer))?))
+            });
             let mut it =
                 Comparison { logs: logs.collect(), ..Comparison::unasked(vacancy.clone()) };
             it.starting = starting_replica(state, &silences, &self.misses, &it);
             it
         });
         let mut compared: Vec<_> = compared.collect();
+        self.known.note(state.last_stamp(), &compared);
         self.find_forks::<E>(&mut compared, patience / 2).await;
         Ok(compared)
     }
@@ -155,11 +161,9 @@ impl Comparer {
             }
             result
         };
-        let has_batch =
-            |it: &LogQuestion<'_>| it.answer.as_ref().is_ok_and(|end| end.epoch.is_some());
         let gap = match rt::timeout::<E, _>(patience, asking).await {
             Some(Err(reason)) => Gap::Failed(reason),
-            None if questions.iter().any(has_batch) => Gap::Unread,
+            None if questions.iter().any(|it| it.answer.is_ok()) => Gap::Unread,
             _ => return,
         };
         for question in questions.iter_mut().filter(|it| it.answer == Err(Gap::Late)) {
@@ -191,17 +195,22 @@ fn starting_replica(
         };
         is_within(broker.timestamp, limit)
     };
+    let is_stalling =
+        |id: &BrokerId| misses.since(*id).is_some_and(|since| is_within(since, STALL_LIMIT));
+    // Further questions are of no use to a broker that is known to refuse them.
+    let may_relent = |id: &BrokerId| {
+        state.election_rule() == ElectionRule::Safe
+            && state.log_access(*id).is_none_or(|it| it.is_ok())
+    };
     let slow = it.logs.iter().find(|(id, answer)| match answer {
         // A sole candidate wins with any log.
         _ if it.logs.len() == 1 => false,
         Ok(_) => false,
         Err(Gap::Unread) => true,
         Err(Gap::Late) => {
-            is_starting(id)
-                || is_within(it.vacancy.row.stamp(), START_LIMIT)
-                || misses.since(*id).is_some_and(|since| is_within(since, STALL_LIMIT))
+            is_starting(id) || is_within(it.vacancy.row.stamp(), START_LIMIT) || is_stalling(id)
         }
-        Err(Gap::Failed(_)) => is_starting(id),
+        Err(Gap::Failed(_)) => is_starting(id) || (may_relent(id) && is_stalling(id)),
     });
     it.vacancy.absent.iter().copied().find(is_starting).or(slow.map(|(id, _)| *id))
 }

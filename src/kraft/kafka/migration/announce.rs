@@ -68,7 +68,8 @@ impl<E: Env> Turn<'_, E> {
             .controllers()
             .any(|it| it.id == voter.id || (&it.host, it.port) == (&voter.host, voter.port));
         let own = &kafka.succession;
-        let is_due = own.turn == self.number && !own.is_muted && own.voters.contains(voter);
+        let is_voter = own.voters.iter().any(|it| it.id == voter.id && it.addr() == voter.addr());
+        let is_due = own.turn == self.number && !own.is_muted && is_voter;
         (is_due && !is_replaced && now.leader.as_ref() == Some(&self.front.own))
             .then_some(now.epoch)
     }
@@ -76,7 +77,7 @@ impl<E: Env> Turn<'_, E> {
     /// Announces `epoch`, unless `voter` follows a rival. Returns the leader that it follows.
     ///
     /// A voter exits when it hears of a second leader of its epoch. A later epoch would depose the rival
-    /// unseen, with its changes. So the first request of each epoch only reads.
+    /// unseen, with its changes. So the first request of each epoch, and of each connection, only reads.
     async fn tell(
         &self,
         peer: &mut Peer<'_, E>,
@@ -84,12 +85,15 @@ impl<E: Env> Turn<'_, E> {
         epoch: i32,
     ) -> Result<Leader, String> {
         let own = Leader { id: int(self.front.own.id), epoch };
-        let follows =
-            self.front.sight.lock().signposts.get(&voter.id).is_some_and(|it| it.1 == own);
+        let follows = peer.is_connected()
+            && self.front.sight.lock().signposts.get(&voter.id).is_some_and(|it| it.1 == own);
         if !follows && self.look(State::phase) == Phase::Leading {
             // A controller that denies the read may still obey.
             match peer.fetch(ANONYMOUS, 0, Position::default(), 0).await {
                 Ok((answer, _)) if self.is_rival(&answer.leader) => return Ok(answer.leader),
+                Ok((answer, _)) if answer.leader.id == int(voter.id) => {
+                    self.examine_leader(peer, voter.id).await?;
+                }
                 Err(error) if !peer.is_connected() => return Err(error),
                 _ => {}
             }

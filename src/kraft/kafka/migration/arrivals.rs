@@ -3,6 +3,7 @@
 //! A broker that sends no heartbeat is dead, or cannot reach the nodes. A fencing is right for the first.
 //! The second would never hear of it, would go on leading, and would lose the messages with `acks=1`.
 //! Kafka's controllers can tell the two apart, because the broker has reached them. So the nodes hand back.
+//! If they cannot, they wait for the operator: a firewall can also keep their own calls from that broker.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use super::turn::{Halt, Turn};
 use crate::env::{Env, rt};
 use crate::kraft::controller::{self, CHANGE_LIMIT};
 use crate::kraft::metadata::{Switch, named};
-use crate::kraft::service::preflight::{ABSENCE_LIMIT, ARRIVAL_LIMIT};
+use crate::kraft::service::preflight::ARRIVAL_LIMIT;
 
 /// Pause between two looks at the brokers, and between two checks of the handback.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -48,10 +49,6 @@ impl<E: Env> Turn<'_, E> {
                         }
                     }
                 }
-            }
-            if silence >= Some(ABSENCE_LIMIT) {
-                tracing::warn!("no longer waiting for {absent}; stop each one that runs");
-                return self.take(Switch::StopWaiting).await;
             }
         }
     }

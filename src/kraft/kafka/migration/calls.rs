@@ -1,5 +1,6 @@
 //! The requests that YAKt sends to Kafka's controllers.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -12,8 +13,8 @@ use crate::kraft::kafka::front::Front;
 use crate::kraft::kafka::number::{int, long};
 use crate::kraft::kafka::protocol::election::{Begin, BeginQuorumEpochRequest, BeginTopic};
 use crate::kraft::kafka::protocol::quorum::{
-    DescribeClusterRequest, DescribeQuorumRequest, DescribeQuorumResponse, Endpoint,
-    FetchPartition, FetchRequest, FetchTopic, FetchedPartition, Leader, NodeEndpoint,
+    ApiVersionsRequest, DescribeClusterRequest, DescribeQuorumRequest, DescribeQuorumResponse,
+    Endpoint, FetchPartition, FetchRequest, FetchTopic, FetchedPartition, Leader, NodeEndpoint,
     PartitionIndex, Quorum, QuorumTopic, ReplicaState,
 };
 use crate::kraft::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID, Request, code};
@@ -25,9 +26,6 @@ pub(super) const CALL_LIMIT: Duration = Duration::from_secs(5);
 
 /// Longest wait for further controllers, once a survey has a useful answer.
 const STRAGGLER_LIMIT: Duration = Duration::from_millis(100);
-
-/// Longest wait for a host to refuse a connection.
-const REFUSAL_LIMIT: Duration = Duration::from_millis(500);
 
 /// The size of the answers that a shadow asks for. A larger batch comes whole.
 pub(super) const ANSWER_BYTES: i32 = 1 << 20;
@@ -176,6 +174,15 @@ impl<'a, E: Env> Peer<'a, E> {
         self.ask_for_quorum().await.map(drop)
     }
 
+    /// The levels of features in this controller's own copy of the metadata.
+    pub(super) async fn levels(&mut self) -> Result<BTreeMap<String, i16>, String> {
+        let (software_name, software_version) = ("yakt".to_owned(), "1".to_owned());
+        let response =
+            self.call(&ApiVersionsRequest { software_name, software_version }, 3).await?;
+        self.check(response.error)?;
+        Ok(response.finalized.into_iter().map(|it| (it.name, it.max)).collect())
+    }
+
     /// The quorum and its voters, if this controller leads.
     pub(super) async fn describe(&mut self) -> Result<(Quorum, Vec<KafkaVoter>), String> {
         let response = self.ask_for_quorum().await?;
@@ -271,23 +278,12 @@ impl<E: Env> Front<E> {
         }
     }
 
-    /// Whether the address of `voter` has no process of Kafka: its host refuses connections, or a node has
-    /// taken it.
-    pub(super) async fn is_dead(&self, voter: &KafkaVoter) -> bool {
-        let (node, addr) = (self.service.node(), voter.addr());
+    /// Whether a node listens at `addr`, so that no process of Kafka can. A refused connection shows
+    /// less, because a firewall may refuse it for a process that runs.
+    pub(super) fn is_taken(&self, addr: &str) -> bool {
         let has_address =
             |it: &KafkaMode| it.controllers().any(|it| it.host.with_port(it.port) == addr);
-        if node.image().is_some_and(|it| it.state.kafka().is_some_and(has_address)) {
-            return true;
-        }
-        // A firewall may refuse the connections to a voter that runs.
-        let fetches = self.observers.end_of(int(voter.id), CALL_LIMIT).is_some();
-        let is_signpost = self.old_voters().contains(voter);
-        if fetches || (is_signpost && !self.sight.lock().silent.contains(&voter.id)) {
-            return false;
-        }
-        let dialed = rt::timeout::<E, _>(REFUSAL_LIMIT, rt::dial(node.env(), &addr)).await;
-        matches!(dialed, Some(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused)
+        self.service.node().image().is_some_and(|it| it.state.kafka().is_some_and(has_address))
     }
 
     /// Whether this Kafka id is that of a node, and of no voter of Kafka.

@@ -10,6 +10,7 @@
 //! | `claim` | brings a seal, or the voters of a handback, to a majority |
 //! | `seal_records`, `seal` | the records of a seal; the proof that each voter has read them |
 //! | `arrivals` | waits for the brokers after a takeover, or hands back |
+//! | `formatted` | notes which signposts have a log of another quorum |
 //! | `serve` | answers readers whose logs Kafka has written |
 //! | `checks` | the obstacles to each step of the operator |
 //! | `folder`, `fold` | import and export; a state from files |
@@ -28,6 +29,7 @@ mod claim;
 mod drive;
 mod election;
 mod fold;
+mod formatted;
 mod parse;
 mod pending;
 mod salvage;

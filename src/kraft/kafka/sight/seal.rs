@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::kraft::metadata::BrokerId;
+use crate::kraft::metadata::{BrokerId, Uuid};
 
 /// The result of a probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,10 +43,12 @@ pub(in crate::kraft::kafka) struct Seals<I> {
     pub(in crate::kraft::kafka) paused: BTreeMap<BrokerId, u64>,
     /// The unproven voters whose own requests have shown that they need no probe.
     pub(in crate::kraft::kafka) shown: BTreeSet<BrokerId>,
-    /// The unproven voters whose addresses have no process of theirs.
+    /// The unproven voters whose addresses a node has taken.
     pub(in crate::kraft::kafka) dead: BTreeSet<BrokerId>,
     /// The time since which each other unproven voter has needed a probe.
     pub(in crate::kraft::kafka) due: BTreeMap<BrokerId, I>,
+    /// The voters that have fetched with an empty log, and their directories.
+    pub(in crate::kraft::kafka) emptied: BTreeMap<BrokerId, Uuid>,
 }
 
 impl<I> Seals<I> {
@@ -65,7 +67,7 @@ impl<I> Seals<I> {
 
 impl<I> Default for Seals<I> {
     fn default() -> Self {
-        let (claim, stops, covered, paused, shown, dead, due) = Default::default();
-        Self { claim, stops, covered, paused, shown, dead, due }
+        let (claim, stops, covered, paused, shown, dead, due, emptied) = Default::default();
+        Self { claim, stops, covered, paused, shown, dead, due, emptied }
     }
 }

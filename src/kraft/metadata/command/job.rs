@@ -1,4 +1,4 @@
-//! Commands about jobs and cordons.
+//! Commands about jobs, cordons, and the disks of manual moves.
 
 #![allow(missing_docs, unreachable_pub, reason = "only the feature `inspect` exports them all")]
 
@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Harm, HealChange, JobScope, ScopedGoal};
+use super::{Harm, HealChange, JobScope, ReassignPartition, ScopedGoal};
 use crate::kraft::metadata::{BrokerId, PartitionId, Timestamp, Uuid};
 use crate::machine::Since;
 
-/// Operators send the first three changes, and the leader sends the others.
+/// Operators send the first three changes and the last two. The leader sends the others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobChange {
     /// Starts a job, or resumes the unfinished one with this goal.
@@ -29,11 +29,19 @@ pub enum JobChange {
     Settle,
     /// Version 4.
     Heal(HealChange),
+    /// Ends a move that belongs to no job, because its copy on `broker` does not fit. It is refused if
+    /// the partition may need that copy. Version 5.
+    CancelMove { topic: Uuid, partition_id: PartitionId, broker: BrokerId, reason: String },
+    /// Like the bare change, but the leader never cancels its copies. Version 5.
+    ForceMove(ReassignPartition),
+    /// Takes the place of a move that the proposer has refused. It is refused with `reason`. Version 5.
+    RefuseMove { topic: Uuid, reason: String },
 }
 
 impl JobChange {
     pub(crate) const fn version(&self) -> u32 {
         match self {
+            Self::CancelMove { .. } | Self::ForceMove(_) | Self::RefuseMove { .. } => 5,
             Self::Start { goal: JobGoal::Scoped(_), .. } | Self::Heal(_) => 4,
             Self::Start {
                 goal: JobGoal::Drain(_) | JobGoal::Rebalance | JobGoal::Replicate { .. },

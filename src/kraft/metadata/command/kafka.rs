@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Change, ChosenLeaders, ConfigChange, DivergentFetch, Incarnation, JobChange, ReassignPartition,
-    RegisterBroker, Switch, UpdateFeature,
+    Change, ChosenLeaders, ConfigChange, DivergentFetch, ElectionRule, Finding, Incarnation,
+    JobChange, ReassignPartition, RegisterBroker, Switch, UpdateFeature,
 };
 use crate::kraft::metadata::{
     Acl, BrokerId, ClientResource, ConfigResource, DelegationToken, GuardRailsChange,
@@ -104,6 +104,14 @@ pub enum Command {
     NoteDivergence(Incarnation, DivergentFetch),
     /// Notes a leader that no broker has reached. `None` clears these notes. Version 4.
     NoteUnreached(Option<NodeId>),
+    /// Notes a finding about a broker. Version 5.
+    NoteBroker(Incarnation, Finding),
+    /// Gives a new cluster its eligible leader replicas, once their minimum is known. Version 5.
+    TurnOnEligible,
+    /// Chooses the rule for elections after a crash. Version 5.
+    SetElectionRule(ElectionRule),
+    /// Gives up the lost records that a broker has. Version 5.
+    DismissBroker(BrokerId),
 }
 
 /// The plain values of the settings that Kafka's controller reads from its file, by name.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 mod broker;
 mod comparison;
+mod finding;
 mod healing;
 mod inherited;
 mod job;
@@ -22,6 +23,8 @@ mod topic;
 pub use self::broker::{Incarnation, RegisterBroker, Session, UnregisterBroker, UpdateBroker};
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
 pub use self::comparison::{ChosenLeader, ChosenLeaders, DivergentFetch, ElectionCause, LogEnd};
+#[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
+pub use self::finding::{BrokerFile, ElectionRule, Finding};
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
 pub use self::healing::{Harm, HealChange, HealSettings, JobScope, ScopedGoal};
 pub(crate) use self::inherited::{BrokerChange, Fact, Inherited, Original, PartitionChange, Piece};

@@ -42,6 +42,8 @@ pub enum Switch {
     /// Makes a cluster without records a shadow.
     Shadow,
     /// Notes Kafka's leader and its epoch. The `voters` count unless the log names them.
+    ///
+    /// From version 5 on, a cluster that leads takes it too, and notes only the voters' directories.
     Meet {
         cluster_id: String,
         voters: Vec<KafkaVoter>,
@@ -104,7 +106,8 @@ pub enum Switch {
         voters: Vec<KafkaVoter>,
         node: NodeId,
     },
-    /// Lets the sessions of the brokers that have not arrived expire. Version 4.
+    /// Lets the sessions of the brokers that have not arrived expire. Only a handback takes this
+    /// step, but the logs of release 0.5.0 have it alone too. Version 4.
     StopWaiting,
     /// The operator confirms that the processes of these controllers and brokers have ended. Version 4.
     ConfirmStopped(Vec<BrokerId>),

@@ -169,6 +169,14 @@ impl State {
         let definition = config_definition(ResourceType::Broker, name);
         let resource = ConfigResource::Broker(None);
         let value = definition.and_then(|d| self.value_in_force(&resource, d).0);
-        value.and_then(|value| self.rules.number(value)).unwrap_or(1)
+        let in_files = self.highest_in_files(name).filter(|_| self.leaves_to_files(name));
+        in_files.or_else(|| self.rules.number(value?)).unwrap_or(1)
+    }
+
+    /// Whether the files of Kafka's brokers decide the cluster-wide value of `name`.
+    pub(crate) fn leaves_to_files(&self, name: &str) -> bool {
+        self.keeps_findings()
+            && self.configs.value(&ConfigResource::Broker(None), name).is_none()
+            && self.fallbacks().get(name).is_none()
     }
 }

@@ -138,7 +138,8 @@ impl Decider<'_> {
             });
             let rows =
                 Step::rows(RowChange::Restart { broker, is_unclean, has_other_disks }, slots);
-            marks.into_iter().chain([rows]).collect()
+            let crash = is_unclean.then_some(Step::Crash { broker, from: Slot::MIN });
+            marks.into_iter().chain([rows]).chain(crash).collect()
         })
     }
 

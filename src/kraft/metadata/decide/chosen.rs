@@ -39,7 +39,10 @@ impl Decider<'_> {
             return None;
         }
         let leader = choice.revival.leader;
-        if regained == Some(LeadClaim::Complete) || row.is_complete(leader) {
+        if regained == Some(LeadClaim::Complete)
+            || row.is_complete(leader)
+            || vacancy.intact.contains(&leader)
+        {
             next.recovering = row.lists().recovering;
         }
         // A log of another history may have a higher epoch than this partition has reached.

@@ -149,8 +149,8 @@ impl Decider<'_> {
 
     /// A partition whose replica on `broker` may lack messages, or `None` if nothing changes.
     ///
-    /// The replica leaves the ELR. If it `is_emptied`, it also loses every other claim to the lead,
-    /// unless it is the only replica. Otherwise the others would cut their logs to its length.
+    /// The replica leaves the ELR, and the ISR unless it is the only replica. Otherwise the others would
+    /// cut their logs to its length. If it `is_emptied`, it is no longer the last known leader either.
     pub(super) fn partition_distrusting(
         &self,
         slot: Slot,
@@ -161,7 +161,9 @@ impl Decider<'_> {
         let lists = row.lists();
         let has_claim = lists.isr.contains(&broker) || lists.last_leader == Some(broker);
         let is_deposed = is_emptied && has_claim && lists.all.len() > 1;
-        if !is_deposed && !lists.elr.contains(&broker) {
+        let leaves_isr =
+            self.state.keeps_findings() && lists.isr.contains(&broker) && lists.all.len() > 1;
+        if !is_deposed && !leaves_isr && !lists.elr.contains(&broker) {
             return None;
         }
         let mut next = lists.to_replicas();

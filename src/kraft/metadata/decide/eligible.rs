@@ -6,8 +6,13 @@
 
 use super::step::{RowChange, Step};
 use super::{Decider, Decision};
+use crate::kraft::metadata::feature::ELR_VERSION;
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::{Entry, MIN_ISR, Replicas, Row, Slot};
-use crate::kraft::metadata::{ConfigRecord, ConfigResource, PartitionId, Record, Stamped};
+use crate::kraft::metadata::{
+    ConfigRecord, ConfigResource, PartitionId, Record, Rejection, RejectionCode, Stamped,
+    UpdateFeature,
+};
 
 impl Decider<'_> {
     /// The size of the ISR from which a partition commits messages.
@@ -39,13 +44,54 @@ impl Decider<'_> {
         last_leader.take_if(|id| !all.contains(id));
     }
 
+    /// The minimum for all brokers, if the cluster has none. It is lower than that of no broker.
+    fn first_minimum(&self) -> String {
+        let (state, given) = (self.state, self.state.fallbacks().get(MIN_ISR).unwrap_or("1"));
+        if !state.rules.has(Rule::ReadFiles) {
+            return given.to_owned();
+        }
+        let own = state.brokers().map(|it| state.broker_min_isr(it.fields.broker_id));
+        own.fold(state.default_min_isr(), usize::max).to_string()
+    }
+
+    /// Refuses to turn eligible leader replicas on while their minimum could override a higher one.
+    pub(super) fn check_minimum_is_known(&self) -> Result<(), Rejection> {
+        let state = self.state;
+        if !state.rules.has(Rule::ReadFiles)
+            || state.keeps_elr()
+            || state.assumed_min_isr().is_none()
+        {
+            return Ok(());
+        }
+        let message = format!(
+            "{ELR_VERSION} needs one {MIN_ISR} for all brokers, and the nodes have not read the file \
+             of every broker; first run `yakt configs set brokers {MIN_ISR}=N`"
+        );
+        Err(Rejection::new(RejectionCode::UnsupportedVersion, message))
+    }
+
+    /// Unlike an operator's update, this lowers the minimum of no broker.
+    pub(super) fn turn_on_eligible(&self) -> Result<Decision, Rejection> {
+        let state = self.state;
+        let default = state.read_min_isr(&ConfigResource::Broker(None), state.rules);
+        let mut own =
+            state.brokers().map(|it| state.broker_min_isr(it.fields.broker_id)).peekable();
+        let is_due = state.wants_eligible()
+            && own.peek().is_some()
+            && own.all(|it| default.is_none_or(|all| it <= all));
+        let name = ELR_VERSION.parse().ok().filter(|_| is_due).ok_or_else(|| {
+            Rejection::new(RejectionCode::UnsupportedVersion, format!("{ELR_VERSION} is not due"))
+        })?;
+        self.update_feature(&UpdateFeature { name, level: 1, allow_downgrade: false })
+    }
+
     /// The steps after which all brokers have one minimum, which the controller knows.
     pub(super) fn one_minimum(&self) -> Vec<Step> {
         let has = |owner: &ConfigResource| self.state.configs.value(owner, MIN_ISR).is_some();
         let default = Some(ConfigResource::Broker(None)).filter(|all| !has(all));
         let single = self.state.brokers.by_id().keys().map(|id| ConfigResource::Broker(Some(*id)));
         let changes = default
-            .map(|all| (all, self.state.fallbacks().get(MIN_ISR).unwrap_or("1").parse().ok()))
+            .map(|all| (all, self.first_minimum().parse().ok()))
             .into_iter()
             .chain(single.filter(has).map(|one| (one, None)));
         let steps = changes.filter_map(|(resource, value)| {

@@ -1,9 +1,10 @@
 //! The rules for the levels of features (KIP-584).
 
+use super::step::Step;
 use super::{Decider, Decision};
 use crate::kraft::metadata::feature::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, level};
 use crate::kraft::metadata::migrate::rules::Rule;
-use crate::kraft::metadata::state::KafkaMode;
+use crate::kraft::metadata::state::{KafkaMode, Note};
 use crate::kraft::metadata::{
     FeatureLevelRecord, FeatureName, Rejection, RejectionCode, Stamped, UpdateFeature,
 };
@@ -49,6 +50,9 @@ impl Decider<'_> {
             let last = updates.iter().rfind(|update| update.name.as_str() == name);
             last.map_or_else(|| self.state.feature_level(name), |update| update.level)
         };
+        if self.state.wants_eligible() && updates.iter().any(|it| it.name.as_str() == ELR_VERSION) {
+            decision.steps.push_back(Step::Note(Note::WantsEligible(false)));
+        }
         if after(ELR_VERSION) == 0 {
             return Ok(decision);
         }
@@ -58,6 +62,7 @@ impl Decider<'_> {
                 level::ELR
             )));
         }
+        self.check_minimum_is_known()?;
         decision.steps = self.one_minimum().into_iter().chain(decision.steps).collect();
         Ok(self.forgetting_eligible(decision))
     }

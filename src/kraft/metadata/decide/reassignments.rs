@@ -11,7 +11,7 @@ use super::elections::Unclean;
 use super::{Decider, Decision};
 use crate::kraft::metadata::limits::REPLICAS_MAX;
 use crate::kraft::metadata::migrate::rules::Rule;
-use crate::kraft::metadata::state::{Replicas, Row};
+use crate::kraft::metadata::state::{LeadClaim, Replicas, Row, Slot};
 use crate::kraft::metadata::{BrokerId, BrokerRef, ReassignPartition, Rejection, RejectionCode};
 
 impl Replicas {
@@ -60,6 +60,7 @@ impl Decider<'_> {
                 self.elect(row, &mut next, Unclean::Never);
             }
             None => {
+                self.check_undisputed(slot, lists.all, &origin)?;
                 let heir = self
                     .fullest(row, origin.iter().copied())
                     .filter(|_| self.state.allows_unclean_leaders(topic));
@@ -80,6 +81,28 @@ impl Decider<'_> {
             }
         }
         Ok(self.changed(slot, &next))
+    }
+
+    /// Refuses a cancel that drops a replica of another history. The move may have ended there, so
+    /// that replica may have the only copy of acknowledged messages.
+    fn check_undisputed(
+        &self,
+        slot: Slot,
+        all: &[BrokerId],
+        origin: &[BrokerId],
+    ) -> Result<(), Rejection> {
+        let is_disputed = |id: BrokerId| {
+            self.state.partitions.marks.of(slot, id).claim == Some(LeadClaim::Disputed)
+                || self.state.has_diverged(id)
+        };
+        let dropped = all.iter().find(|id| !origin.contains(id) && is_disputed(**id));
+        dropped.filter(|_| self.state.rules.has(Rule::CheckedSwitches)).map_or(Ok(()), |id| {
+            let message = format!(
+                "broker {id} would lose its replica, which may have the newest log since the \
+                 rescue; see `yakt health`"
+            );
+            Err(Rejection::new(RejectionCode::InvalidAssignment, message))
+        })
     }
 
     /// Completes an operator's move, unless brokers would then delete the last good copies.

@@ -48,6 +48,11 @@ pub(super) enum Step {
         change: ReplicaChange,
         rest: Slots,
     },
+    /// Notes in the last full ISRs that a broker has crashed. The next part begins at `from`.
+    Crash {
+        broker: BrokerId,
+        from: Slot,
+    },
     /// Adds the compared logs of a partition to the history.
     Compared(Slot, Vec<(BrokerId, Option<LogEnd>)>),
     Diverge(BrokerId, Option<Divergence>),
@@ -215,6 +220,7 @@ impl Step {
             Self::Replicas { broker, change, rest } => {
                 change.apply_some(*broker, rest, state, now, left)
             }
+            Self::Crash { broker, from } => note_crash(state, *broker, from, left),
             Self::Compared(slot, logs) => {
                 state.note_logs_in_history(*slot, logs);
                 true
@@ -279,6 +285,14 @@ impl Step {
     }
 }
 
+fn note_crash(state: &mut State, broker: BrokerId, from: &mut Slot, left: &mut usize) -> bool {
+    let is_done = state.partitions.full_isrs.note_crash(broker, from, left);
+    if is_done && state.keeps_findings() {
+        state.partitions.marks.note_crash(broker);
+    }
+    is_done
+}
+
 fn assign(state: &mut State, now: Timestamp, slot: Slot, broker: BrokerId, directory: Uuid) {
     let was_online = state.is_online(state.partitions.row(slot), broker);
     state.assign_directory(slot, broker, directory);
@@ -295,6 +309,7 @@ fn mend_some(rest: &mut Slots, state: &mut State, now: Timestamp, left: &mut usi
     }
     for slot in rest.by_ref().take(*left) {
         *left -= 1;
+        state.doubt_full_isr(slot);
         // One change of the lists, one for each replica that leaves, and one election.
         for _ in 0..REPLICAS_MAX + 2 {
             let Some(row) = (Decider { state, now }).mended(slot) else { break };

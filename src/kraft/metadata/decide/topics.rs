@@ -126,9 +126,14 @@ impl Decider<'_> {
                 let staying = lists.all.len() - lists.removing.len();
                 lists.all.get(..staying.max(1)).unwrap_or_default()
             });
+            // A broker that lags would not hear of its partitions.
+            let is_current = |it: &RegisterBrokerRecord| {
+                it.is_active() && self.state.lag_of(it.broker_id).is_none()
+            };
+            let has_current = live().any(is_current);
             return Ok(Placement::Spread(Spread::new(
                 seed,
-                live(),
+                live().map(|it| (it, if has_current { is_current(it) } else { it.is_active() })),
                 existing,
                 partitions,
                 replicas,
@@ -216,6 +221,7 @@ impl Decider<'_> {
                            set it to true for all brokers";
             return Err(Rejection::new(RejectionCode::TopicDeletionDisabled, message));
         }
+        self.check_no_witness(RejectionCode::PolicyViolation, "deletions")?;
         self.state.guard_rails().check_deletion(&self.state.topics[number].fields.name)?;
         let partitions = self.state.partitions.of_topic(number, PartitionId::MIN);
         let fields = RemoveTopicRecord {

@@ -81,6 +81,12 @@ pub(in crate::kraft::metadata) enum Rule {
     RecordedUpgrades,
     /// An idempotency key belongs to its caller, and that of a deletion outlasts other keys.
     OwnedKeys,
+    /// A switch between quorums or histories keeps every replica that may have the newest log.
+    CheckedSwitches,
+    /// A replica that has crashed leads only after the last full ISR has shown its logs.
+    FullIsrs,
+    /// The nodes store no minimum ISR before they have read the files of all brokers.
+    ReadFiles,
 }
 
 impl Rule {
@@ -115,7 +121,12 @@ impl Rule {
             | Self::WholeRedirects
             | Self::FreshEpochs
             | Self::EarlierTargets => 4,
-            Self::HashedCodes | Self::RecordedUpgrades | Self::OwnedKeys => 5,
+            Self::HashedCodes
+            | Self::RecordedUpgrades
+            | Self::OwnedKeys
+            | Self::CheckedSwitches
+            | Self::FullIsrs
+            | Self::ReadFiles => 5,
         }
     }
 }

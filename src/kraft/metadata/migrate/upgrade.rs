@@ -8,6 +8,9 @@ impl State {
     /// Puts the rules of `version` in force, and derives the values that earlier rules did not keep.
     pub(in crate::kraft::metadata) fn adopt_rules(&mut self, now: Timestamp, version: u32) {
         let before = std::mem::replace(&mut self.rules, Rules(version));
+        if !before.has(Rule::FullIsrs) {
+            self.partitions.all_slots().for_each(|slot| self.doubt_full_isr(slot));
+        }
         // Version 4 keeps all of the values below. Deriving them again would give an epoch to a
         // shadow that has no records yet.
         if before.has(Rule::ComparedLogs) {

@@ -1,6 +1,6 @@
 //! Marks the replicas whose directories were lost, and ranks replicas whose logs are unknown.
 
-use super::{LeadClaim, Mark, Row, Slot, State};
+use super::{LeadClaim, Mark, Row, Slot, Standing, State};
 use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::{BrokerId, Timestamp};
 
@@ -22,7 +22,8 @@ impl State {
         } else if lists.isr.contains(&broker) || (lists.elr.contains(&broker) && !is_unclean) {
             Some(LeadClaim::Complete)
         } else {
-            (lists.last_leader == Some(broker)).then_some(LeadClaim::LastLeader)
+            let is_last = self.partitions.full_isrs.of(slot, broker) == Some(Standing::Last);
+            (is_last || lists.last_leader == Some(broker)).then_some(LeadClaim::LastLeader)
         };
         self.partitions.marks.add(slot, broker, Mark { is_displaced: true, claim });
     }

@@ -84,7 +84,8 @@ impl State {
             })?;
         }
         self.check_origins()?;
-        for ((slot, id), _) in self.partitions.marks.iter() {
+        let members = self.partitions.full_isrs.iter().map(|((id, slot), _)| (slot, id));
+        for (slot, id) in self.partitions.marks.iter().map(|it| it.0).chain(members) {
             let exists = self.partitions.get(slot).is_some_and(|row| row.lists().all.contains(&id));
             ensure!(exists, "{slot:?} has a mark for broker {id}, but no such replica");
         }

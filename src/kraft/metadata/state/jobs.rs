@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -15,6 +16,12 @@ use crate::kraft::metadata::{
     Uuid,
 };
 use crate::machine::Since;
+
+/// Largest number of remembered cancels of manual moves. The history has the earlier ones.
+const CANCELLED_MAX: usize = 20;
+
+/// The health names such a cancel for this time, so that it outlasts a night.
+const CANCEL_NOTICE: Duration = Duration::from_hours(24);
 
 /// A topic, and the number of one of its partitions.
 pub(crate) type PartitionKey = (Uuid, PartitionId);
@@ -70,6 +77,23 @@ pub(crate) struct Jobs {
     pub(crate) rates: BTreeMap<(BrokerId, Side), HeldRate>,
     #[serde(with = "Since::<4>")]
     pub(crate) healing: Healing,
+    /// The new replicas that an operator wants, although they may fill a disk.
+    #[serde(with = "Since::<5>")]
+    pub(crate) forced: BTreeSet<(PartitionKey, BrokerId)>,
+    /// The latest manual moves that the leader has cancelled, oldest first.
+    #[serde(with = "Since::<5>")]
+    pub(crate) cancelled: Vec<CancelledMove>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct CancelledMove {
+    pub(crate) key: PartitionKey,
+    at: Timestamp,
+    /// The broker that lacked room.
+    pub(crate) broker: BrokerId,
+    /// The replicas after the cancel.
+    pub(crate) replicas: Vec<BrokerId>,
+    pub(crate) reason: String,
 }
 
 /// The end of a copy at which a throttle works.
@@ -156,6 +180,25 @@ impl Jobs {
         self.all.values().map(|job| job.flights.len()).sum()
     }
 
+    pub(crate) fn is_forced(&self, key: PartitionKey, broker: BrokerId) -> bool {
+        self.forced.contains(&(key, broker))
+    }
+
+    pub(in crate::kraft::metadata) fn note_cancelled_move(
+        &mut self,
+        key: PartitionKey,
+        at: Timestamp,
+        broker: BrokerId,
+        replicas: Vec<BrokerId>,
+        reason: &str,
+    ) {
+        self.cancelled.retain(|it| it.key != key);
+        if self.cancelled.len() == CANCELLED_MAX {
+            self.cancelled.remove(0);
+        }
+        self.cancelled.push(CancelledMove { key, at, broker, replicas, reason: reason.to_owned() });
+    }
+
     /// The reason why Kafka's controllers cannot take the cluster now. They would never remove a
     /// throttle.
     pub(crate) fn obstacle_to_leaving(&self) -> Option<String> {
@@ -206,6 +249,7 @@ impl State {
         };
         self.is_electable(broker)
             && !self.is_awaited(broker)
+            && self.lag_of(broker).is_none()
             && self.takes_replicas(broker)
             && !self.jobs.all.values().any(drains)
     }
@@ -214,6 +258,50 @@ impl State {
     pub(crate) fn can_copy(&self, (topic, id): &PartitionKey, broker: BrokerId) -> bool {
         let slot = self.topics.number(topic).and_then(|it| self.partitions.slot(it, *id));
         slot.is_some_and(|slot| self.can_lead(self.partitions.row(slot), broker))
+    }
+
+    /// Such as `orders/3`.
+    pub(crate) fn partition_name(&self, (topic, id): &PartitionKey) -> String {
+        format!("{}/{id}", self.topic(topic).map_or("", |it| it.fields.name.as_str()))
+    }
+
+    /// The replicas of a partition, as they were before its move in progress.
+    pub(in crate::kraft::metadata) fn origin_of(
+        &self,
+        (topic, id): &PartitionKey,
+    ) -> Vec<BrokerId> {
+        let slot = self.topics.number(topic).and_then(|it| self.partitions.slot(it, *id));
+        let origin = |slot| self.partitions.origins().of(slot, &self.partitions.row(slot).lists());
+        slot.map(origin).unwrap_or_default()
+    }
+
+    /// The brokers that copy a partition for a manual move, and are not forced to. A replica of an
+    /// earlier target counts, because it copies until the move ends.
+    pub(crate) fn manual_copies(&self, partition: &PartitionRecord) -> Vec<BrokerId> {
+        let PartitionRecord { replicas, isr, adding, removing, leader, .. } = partition;
+        let key = (partition.topic, partition.partition_id);
+        let is_moving = !adding.is_empty() || !removing.is_empty();
+        if !is_moving || leader.is_none() || self.jobs.flight(&key).is_some() {
+            return Vec::new();
+        }
+        let origin = self.origin_of(&key);
+        let new = replicas.iter().copied().filter(|id| !origin.contains(id) && !isr.contains(id));
+        new.filter(|id| self.can_copy(&key, *id) && !self.jobs.is_forced(key, *id)).collect()
+    }
+
+    /// Costs O(moves).
+    pub(crate) fn has_manual_copies(&self) -> bool {
+        let mut moving = self.partitions.reassigned().map(|slot| self.partition_in(slot).fields);
+        moving.any(|it| !self.manual_copies(&it).is_empty())
+    }
+
+    /// The recent cancels of manual moves, unless their partitions have other replicas by now.
+    pub(crate) fn cancelled_moves(&self) -> impl Iterator<Item = &CancelledMove> {
+        self.jobs.cancelled.iter().filter(|it| {
+            let now = self.partition(&it.key.0, it.key.1);
+            self.last_change().saturating_since(it.at) < CANCEL_NOTICE
+                && now.is_some_and(|now| now.fields.replicas == it.replicas)
+        })
     }
 
     /// A partition of `goal` that is being moved.
@@ -242,6 +330,7 @@ impl State {
     pub(in crate::kraft::metadata) fn give_up_jobs(&mut self, now: Timestamp) {
         let jobs = Arc::make_mut(&mut self.jobs);
         jobs.cordons.clear();
+        jobs.forced.clear();
         // The waits of healing begin again when the next leader ends this hold.
         jobs.healing.hold =
             jobs.healing.is_on.then(|| "Kafka's controllers took the cluster".into());

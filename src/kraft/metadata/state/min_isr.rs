@@ -34,10 +34,11 @@ impl State {
     }
 
     /// The minimum that the nodes assume where none is stored, although the files of Kafka's brokers
-    /// may have another. `None` outside Kafka mode, and with a default for all brokers.
+    /// may have another. `None` outside Kafka mode, with a default for all brokers, and if all files are known.
     pub(crate) fn assumed_min_isr(&self) -> Option<usize> {
         let has_default = self.stored_min_isr(&ConfigResource::Broker(None)).is_some();
-        (self.kafka.is_some() && !has_default).then(|| self.default_min_isr())
+        let are_read = self.brokers().next().is_some() && self.unread_brokers().next().is_none();
+        (self.kafka.is_some() && !has_default && !are_read).then(|| self.default_min_isr())
     }
 
     pub(in crate::kraft::metadata) fn topic_min_isr(&self, topic: TopicNumber) -> Option<usize> {
@@ -45,12 +46,25 @@ impl State {
     }
 
     /// The minimum that `leader` uses for the topics that have none.
-    pub(in crate::kraft::metadata) fn broker_min_isr(&self, leader: BrokerId) -> usize {
-        let own = self.stored_min_isr(&ConfigResource::Broker(Some(leader)));
-        own.unwrap_or_else(|| self.default_min_isr())
+    pub(crate) fn broker_min_isr(&self, leader: BrokerId) -> usize {
+        let file = || self.broker_file(leader).map(|it| it.min_isr as usize);
+        self.dynamic_min_isr(leader).or_else(file).unwrap_or_else(|| self.default_min_isr())
     }
 
-    pub(in crate::kraft::metadata) fn default_min_isr(&self) -> usize {
+    /// The stored minimum that overrides the file of `broker`.
+    pub(crate) fn dynamic_min_isr(&self, broker: BrokerId) -> Option<usize> {
+        [Some(broker), None]
+            .into_iter()
+            .find_map(|it| self.stored_min_isr(&ConfigResource::Broker(it)))
+    }
+
+    /// The minimum that `leader` uses for `topic`. `None` if only its unread file has it.
+    pub(super) fn known_min_isr(&self, topic: TopicNumber, leader: BrokerId) -> Option<usize> {
+        let file = || self.current_file(leader).map(|(it, _)| it.min_isr as usize);
+        self.topic_min_isr(topic).or_else(|| self.dynamic_min_isr(leader)).or_else(file)
+    }
+
+    pub(crate) fn default_min_isr(&self) -> usize {
         let stored = self.stored_min_isr(&ConfigResource::Broker(None));
         stored.or_else(|| self.fallbacks().get(MIN_ISR)?.parse().ok()).unwrap_or(1)
     }

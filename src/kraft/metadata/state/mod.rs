@@ -28,6 +28,8 @@
 //! | `jobs`, `healing` | jobs, their throttles, and cordons; the settings of healing |
 //! | `kafka` | the state for Kafka's brokers |
 //! | `displaced` | the replicas whose directories were lost |
+//! | `full_isr` | the replicas for which a partition waits after a crash |
+//! | `findings` | the files, the lags and the lost records of brokers |
 //! | `min_isr` | the minimum ISR, and the partitions below it |
 //! | `notes` | the observations of earlier leaders, and the guard rails |
 //! | `chunked` | a list that is cheap to append to |
@@ -45,6 +47,8 @@ mod bulk_load;
 mod chunked;
 mod displaced;
 mod entry;
+mod findings;
+mod full_isr;
 mod healing;
 pub(super) mod history;
 mod invariants;
@@ -65,6 +69,7 @@ pub(super) mod unrecorded;
 pub(super) use self::brokers::{BrokerEntry, Brokers};
 pub(super) use self::entry::kraft_version;
 pub(crate) use self::entry::{Entry, PartitionEntry};
+use self::findings::Findings;
 pub(crate) use self::healing::{Healing, Restraint};
 use self::history::{Draft, History, UncleanElections};
 pub use self::jobs::JobState;
@@ -80,6 +85,8 @@ pub(super) use self::notes::Note;
 use self::notes::Notes;
 pub(crate) use self::partitions::PartitionTroubles;
 pub(crate) use self::partitions::Row;
+#[allow(unreachable_pub, reason = "the feature `inspect` exports it")]
+pub use self::partitions::Standing;
 pub(super) use self::partitions::{
     ElectionCounts, LeadClaim, Mark, Partitions, Replicas, Slot, Slots,
 };
@@ -107,7 +114,7 @@ pub(super) use self::topics::{RemovedTopicEntry, TopicNumber, Topics};
 ///   is being added.
 /// - If an ISR has several members, all of them are active. The last member stays in the ISR when
 ///   it is fenced or closed, because it is known to have all data. It leaves if its directory is
-///   gone, or as an eligible leader replica.
+///   gone, if it returns from a crash, or as an eligible leader replica.
 /// - Eligible leader replicas are replicas outside the ISR. Only a partition without a leader has
 ///   a last known leader.
 /// - The leader of a partition is active and in the ISR.
@@ -240,6 +247,7 @@ impl State {
         match &*entry {
             Entry::Plain(record) => self.replay_plain(record),
             Entry::Partition(partition) => {
+                self.follow_full_isr(&partition.row, is_inherited);
                 self.partitions.replay(partition.row.clone(), self.rules, is_inherited);
             }
             Entry::Broker(broker, _) => self.brokers.replay(broker, self.rules),

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::State;
+use super::{Findings, State};
 use crate::kraft::metadata::{
-    BrokerId, BrokerStatus, Fallbacks, GuardRails, GuardRailsChange, Incarnation, RecordOffset,
-    Timestamp, Uuid,
+    BrokerId, BrokerStatus, ElectionRule, Fallbacks, Finding, GuardRails, GuardRailsChange,
+    Incarnation, RecordOffset, Timestamp, Uuid,
 };
 use crate::machine::Since;
 use crate::raft::NodeId;
@@ -24,6 +24,12 @@ pub(in crate::kraft::metadata) enum Note {
     GuardRails(GuardRailsChange),
     Silences(Vec<(Incarnation, u32)>),
     Unreached(Option<NodeId>),
+    Broker(Incarnation, Finding),
+    ElectionRule(ElectionRule),
+    WantsEligible(bool),
+    Dismissed(BrokerId),
+    /// A broker has dropped its metadata.
+    Reset(BrokerId),
 }
 
 /// Each broker id has at most one note of a kind. A note ends with its incarnation.
@@ -38,11 +44,21 @@ pub(super) struct Notes {
     /// The nodes that have led in vain since a broker last reached a leader.
     #[serde(with = "Since::<4>")]
     unreached: BTreeSet<NodeId>,
+    #[serde(with = "Since::<5>")]
+    findings: Arc<Findings>,
 }
 
 impl State {
     pub(crate) fn fallbacks(&self) -> &Fallbacks {
         &self.notes.fallbacks
+    }
+
+    pub(super) fn findings(&self) -> &Findings {
+        &self.notes.findings
+    }
+
+    fn findings_mut(&mut self) -> &mut Findings {
+        Arc::make_mut(&mut self.notes.findings)
     }
 
     pub(crate) const fn unreached_nodes(&self) -> &BTreeSet<NodeId> {
@@ -54,10 +70,11 @@ impl State {
         &self.notes.guard_rails
     }
 
-    /// For a rescue: brokers have no copy of the fallbacks and the guard rails.
+    /// For a rescue: brokers have no copy of the fallbacks, the guard rails and the rule for elections.
     pub(crate) fn adopt_fallbacks(&mut self, former: &Self) {
         self.notes.fallbacks = Arc::clone(&former.notes.fallbacks);
         self.notes.guard_rails = Arc::clone(&former.notes.guard_rails);
+        self.findings_mut().rule = former.findings().rule;
     }
 
     /// For a rescue: brokers have no copy of the notes about their own restarts.
@@ -94,6 +111,11 @@ impl State {
             Note::GuardRails(change) => {
                 self.notes.guard_rails = self.guard_rails().with(change).into();
             }
+            Note::Broker(broker, finding) => self.findings_mut().note(now, *broker, finding),
+            Note::ElectionRule(rule) => self.findings_mut().rule = *rule,
+            Note::WantsEligible(wants) => self.findings_mut().wants_eligible = *wants,
+            Note::Dismissed(id) => _ = self.findings_mut().witnesses.insert(*id, true),
+            Note::Reset(id) => _ = self.findings_mut().witnesses.remove(id),
             Note::Unreached(None) => self.notes.unreached.clear(),
             Note::Unreached(Some(node)) => {
                 self.notes.unreached.insert(*node);

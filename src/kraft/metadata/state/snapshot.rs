@@ -16,8 +16,8 @@ use super::history::{History, UncleanElections, WrittenHistory};
 use super::jobs::Jobs;
 use super::kafka::{KafkaMode, WrittenKafkaMode};
 use super::partitions::{
-    ElectionCounts, Lists, Marks, Origins, Partitions, Row, Table, WrittenEligible, WrittenMarks,
-    WrittenOrigins,
+    ElectionCounts, Lists, Marks, Origins, Partitions, Row, Standings, Table, WrittenEligible,
+    WrittenMarks, WrittenOrigins, WrittenStandings,
 };
 use super::producers::{BlockEntry, ProducerEntry, Producers};
 use super::settings::{ConfigEntry, Configs, FeatureEntry, Features};
@@ -66,6 +66,8 @@ struct Written<'a> {
     notes: Notes,
     #[serde(with = "Since::<4>")]
     marks: WrittenMarks,
+    #[serde(with = "Since::<5>")]
+    full_isrs: WrittenStandings,
     #[serde(serialize_with = "write_partitions")]
     partitions: &'a Partitions,
 }
@@ -105,6 +107,8 @@ struct ReadHead {
     notes: Notes,
     #[serde(with = "Since::<4>")]
     marks: WrittenMarks,
+    #[serde(with = "Since::<5>")]
+    full_isrs: WrittenStandings,
     /// The number of slots. The content of each slot follows.
     partitions: u64,
 }
@@ -226,6 +230,7 @@ impl Snapshot for State {
             jobs: Arc::clone(&self.jobs),
             notes: self.notes.clone(),
             marks: self.partitions.marks.iter().collect(),
+            full_isrs: self.partitions.full_isrs.iter().collect(),
             partitions: &self.partitions,
         }
     }
@@ -269,6 +274,7 @@ impl Snapshot for State {
             work: 0,
         };
         state.partitions.marks = Marks::restore(head.marks);
+        state.partitions.full_isrs = Standings::restore(head.full_isrs);
         state.check_last_change(now).map_err(DecodeError::corrupt)?;
         state.check_contents().map_err(DecodeError::corrupt)?;
         state.partitions.shortfalls = state.counted_shortfalls();

@@ -1,7 +1,7 @@
 //! The parts of the state that decide elections and answers, and that no snapshot shows.
 
 use super::State;
-use super::partitions::LeadClaim;
+use super::partitions::{LeadClaim, Standing};
 use crate::kraft::metadata::{Divergence, Record, Uuid};
 
 /// A topic, the number of a partition, and a broker.
@@ -42,5 +42,16 @@ impl Unrecorded {
         let resets = state.configs.shared().filter(|it| it.fields.value.is_none());
         all.resets.extend(resets.map(Record::from));
         all
+    }
+
+    /// The members of last full ISRs that are in neither the ISR nor the ELR.
+    pub fn members(state: &State) -> impl Iterator<Item = (Replica, Standing)> {
+        state.partitions.full_isrs.iter().map(|((id, slot), standing)| {
+            let row = state.partitions.row(slot);
+            (
+                ((state.topics[row.topic()].fields.uuid, row.partition_id().get()), id.get()),
+                standing,
+            )
+        })
     }
 }

@@ -10,7 +10,7 @@ use crate::kraft::metadata::{
 const UNCLEAN: &str = "unclean.leader.election.enable";
 
 impl Cluster {
-    fn vacancy(&self) -> Vacancy {
+    pub(super) fn vacancy(&self) -> Vacancy {
         self.state.vacancy(&topic("t"), nth(0)).unwrap()
     }
 
@@ -77,7 +77,7 @@ fn a_choice_is_void_after_a_change_of_the_partition_its_brokers_or_its_config() 
 #[test]
 fn a_displaced_replica_regains_its_claim_only_by_a_proof() {
     for level in LEVELS {
-        let mut cluster = Cluster::founded(level, &[1, 2]);
+        let mut cluster = Cluster::founded(level, &[1, 2]).at_version(4);
         cluster.stop(&[2, 1]);
         cluster.start(1, Start::NewDisk);
         cluster.assign(0, 1);
@@ -152,7 +152,7 @@ fn an_unclean_cancel_leaves_the_choice_to_a_comparison() {
     cluster.start(1, Start::Clean);
     cluster.reassign("t", None).unwrap();
     assert_eq!(cluster.claims(), "[] [] []");
-    assert_eq!(cluster.vacancy().mandate, Some(Mandate::AcceptedLoss));
+    assert_eq!(cluster.vacancy().mandate, Some(Mandate::IntactMember));
 }
 
 #[test]

@@ -43,6 +43,7 @@ fn no_downgrade_undoes_a_level_that_changed_the_records() {
     }
     let mut cluster = Cluster::founded(21, &[1]);
     assert_eq!(cluster.set_levels(&[(ELR_VERSION, 1)]), Err(RejectionCode::UnsupportedVersion));
+    (1..=3).for_each(|broker| cluster.read_file(broker, 1));
     cluster.set_levels(&[(ELR_VERSION, 1), (METADATA_VERSION, 23)]).unwrap();
     assert_eq!(cluster.state.configs().count(), 2);
 }

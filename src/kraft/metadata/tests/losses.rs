@@ -3,7 +3,8 @@
 use super::kafka::directory;
 use super::*;
 use crate::kraft::metadata::{
-    AlterConfigs, Command, ConfigChange, ConfigOperation, ConfigResource, UnregisterBroker,
+    AlterConfigs, BrokerFile, Command, ConfigChange, ConfigOperation, ConfigResource, Finding,
+    UnregisterBroker,
 };
 
 /// The levels of `metadata.version` of a new cluster without and with eligible leader replicas.
@@ -28,9 +29,19 @@ impl Cluster {
             })
             .unwrap();
         (1..=3).for_each(|broker| cluster.start(broker, Start::Unclean));
+        if cluster.state.wants_eligible() {
+            (1..=3).for_each(|broker| cluster.read_file(broker, 1));
+            cluster.extend(&Command::TurnOnEligible).unwrap();
+        }
         cluster.topic("t", &[replicas]);
         cluster.set_config("min.insync.replicas", "2");
         cluster
+    }
+
+    pub(super) fn read_file(&mut self, broker: u32, min_isr: u32) {
+        let file = Some(BrokerFile { min_isr, replication_factor: min_isr, partitions: 1 });
+        let finding = Finding::Called { file, obstacle: None };
+        self.extend(&Command::NoteBroker(self.session(broker), finding)).unwrap();
     }
 
     pub(super) fn set_config(&mut self, name: &str, value: &str) {
@@ -115,7 +126,7 @@ fn a_replica_that_left_below_the_minimum_leads_after_a_clean_restart() {
     cluster.start(2, Start::Clean);
     assert_eq!((cluster.leader(), cluster.first("t").recovering), (Some(2), false));
     assert_eq!(cluster.claims(), "[2] [] []");
-    unlucky.enrol(2, Start::Unclean);
+    unlucky.start(2, Start::Unclean);
     unlucky.guess();
     assert_eq!((unlucky.leader(), unlucky.first("t").recovering), (Some(1), true));
     assert_eq!([cluster, unlucky].map(|it| it.state.election_counts().unclean), [0, 1]);

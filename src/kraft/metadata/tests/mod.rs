@@ -14,6 +14,7 @@ use crate::machine::Machine;
 mod brokers;
 mod comparisons;
 mod configs;
+mod crashes;
 mod healing;
 mod history;
 mod jobs;

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use crate::audit::Author;
 use crate::codec::{Parts, decode_versioned};
 use crate::env::TokioEnv;
+use crate::kraft::metadata::{BrokerId, ElectionRule, Finding, Incarnation, RecordOffset};
 use crate::kraft::metadata::{Command, Signed, State};
 use crate::machine::command::{
     Instruction, Label, decode_extension, encode_command, encode_extension, encode_tokens,
@@ -26,8 +27,14 @@ const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formats");
 
 /// One example of each variant that the last release lacks.
 fn unreleased() -> (Vec<Command>, Vec<TokenChange>) {
+    let broker = Incarnation { broker_id: BrokerId::MIN, broker_epoch: RecordOffset::ZERO };
     (
-        vec![],
+        vec![
+            Command::NoteBroker(broker, Finding::Ahead),
+            Command::TurnOnEligible,
+            Command::SetElectionRule(ElectionRule::Kafka),
+            Command::DismissBroker(BrokerId::MIN),
+        ],
         vec![
             TokenChange::Enforce(Checks::All),
             TokenChange::Suspend,

@@ -148,6 +148,7 @@ impl State {
             let preferred = *lists.all.first()?;
             let could_lead = lists.leader != Some(preferred)
                 && lists.isr.contains(&preferred)
+                && self.lag_of(preferred).is_none()
                 && self.can_lead(row, preferred);
             could_lead.then(|| self.key_of(slot))
         })

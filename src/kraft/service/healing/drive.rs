@@ -8,7 +8,7 @@ use crate::env::{Env, rt};
 use crate::kraft::metadata::{Harm, HealChange, Healing, JobChange, JobScope};
 use crate::kraft::service::jobs::drive::propose;
 use crate::kraft::service::plans::{FULL_PATIENCE, Planner};
-use crate::kraft::service::{Node, ServiceError};
+use crate::kraft::service::{Node, ServiceError, holds};
 use crate::node::{Consistency, REQUEST_DEADLINE};
 use crate::raft::Term;
 
@@ -56,7 +56,9 @@ impl<E: Env> Healer<'_, E> {
         let Self { planner, node, .. } = *self;
         let view =
             node.image().filter(|it| it.state.healing().is_on && it.state.check_control().is_ok());
-        let Some(view) = view else { return Ok(Duration::ZERO) };
+        let Some(view) = view.filter(|it| !holds::has_witness(&it.state)) else {
+            return Ok(Duration::ZERO);
+        };
         let (state, healing) = (&view.state, view.state.healing());
         let mut review = Review::begin(planner, state, healing, PAUSE_MIN).await;
         // Only a wait needs the cluster time, which may cost an entry in the log.

@@ -14,6 +14,7 @@ use crate::kraft::api::{DiskList, Health};
 use crate::kraft::metadata::PartitionKey;
 use crate::node::{Consistency, ReadError};
 
+mod findings;
 pub(super) mod problems;
 mod warnings;
 
@@ -50,6 +51,7 @@ impl<E: Env> Service<E> {
             unbalanced: troubles.unbalanced,
             moving: troubles.moving,
             awaited_brokers: problems::awaited_brokers(state).collect(),
+            election_rule: state.kafka().map(|_| state.election_rule()),
             problems: problems::all(state, report.as_ref()),
             warnings: inspection.warnings(state),
             migration: status::migration(state, report.as_ref()),

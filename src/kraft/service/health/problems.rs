@@ -4,8 +4,9 @@
 //! by itself when its cause is gone. They feed `/describe_health`, and so `yakt health` and the
 //! console. They also feed the metric `yakt_kafka_problems`.
 
+use super::findings;
 use crate::kraft::api::KafkaProblem;
-use crate::kraft::metadata::{BrokerId, Divergence, State};
+use crate::kraft::metadata::{BrokerId, Divergence, ElectionRule, State};
 use crate::kraft::service::jobs;
 use crate::kraft::service::migration;
 use crate::kraft::service::migration::preflight::Report;
@@ -28,7 +29,14 @@ const KINDS: &[(&str, Search)] = &[
     ("diverged_broker", diverged),
     ("harmful_config", |state| Box::new(state.harmful_configs())),
     ("ignored_acl", |state| Box::new(state.ignored_acls().into_iter())),
+    ("lagging_broker", |state| Box::new(findings::lagging(state))),
+    ("lost_records", |state| Box::new(findings::witnesses(state))),
     ("outdated_broker", outdated),
+    ("overridden_minimum", |state| Box::new(findings::overridden(state).into_iter())),
+    ("unreadable_broker", |state| {
+        Box::new(findings::unreadable(state, ElectionRule::Safe).map(|it| it.1))
+    }),
+    ("waiting_partitions", |state| Box::new(findings::waiting(state).into_iter())),
 ];
 
 fn found(state: &State, search: Search) -> impl Iterator<Item = String> {
@@ -79,7 +87,9 @@ pub(in crate::kraft::service) fn awaited_brokers(state: &State) -> impl Iterator
 }
 
 fn diverged(state: &State) -> Found<'_> {
-    Box::new(state.diverged_brokers().map(|id| match state.divergence(id) {
+    let others = state.diverged_brokers().filter(|id| state.witnesses().all(|it| it != *id));
+    Box::new(others.map(|id| match state.divergence(id) {
+        _ if state.has_lost_records(id) => format!("broker {id} was dismissed, and gets no records; restart it without its folder __cluster_metadata-0"),
         Some(Divergence::Returning) => format!("broker {id} has dropped the metadata of another history; restart it, unless it is starting"),
         _ => format!(
             "broker {id} has other metadata than the rescue had, so it gets no records, and is never \
@@ -99,7 +109,7 @@ fn disputed(state: &State) -> Found<'_> {
             .to_owned(),
     };
     let text = format!(
-        "after the rescue, {count} of the partitions wait until their logs are compared; {remedy}"
+        "{count} of the partitions have two histories, and wait until their logs are compared; {remedy}"
     );
     Box::new((count > 0).then_some(text).into_iter())
 }

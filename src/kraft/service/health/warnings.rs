@@ -3,8 +3,9 @@
 //! The cluster still works with each of them, so `yakt health` keeps its exit code. They also feed
 //! `yakt brokers describe`, the console, and the metric `yakt_warnings`.
 
+use super::findings;
 use crate::kraft::api::{HealthWarning, LogDirectory};
-use crate::kraft::metadata::{BrokerId, JobScope, State, named};
+use crate::kraft::metadata::{BrokerId, ElectionRule, JobScope, State, named};
 use crate::kraft::service::plans::Inspection;
 use crate::metrics::Scrape;
 
@@ -22,7 +23,14 @@ const KINDS: &[(&str, Search)] = &[
     ("one_rack", one_rack),
     ("missing_rack", missing_racks),
     ("healing", healing),
+    ("cancelled_move", cancelled_moves),
     ("unchecked", unchecked),
+    ("unreadable_broker", |_, state| {
+        findings::unreadable(state, ElectionRule::Kafka)
+            .map(|(id, text)| (vec![id], text))
+            .collect()
+    }),
+    ("unread_minimum", |_, state| Vec::from_iter(findings::unread(state))),
 ];
 
 impl Inspection {
@@ -176,6 +184,19 @@ fn healing(_: &Inspection, state: &State) -> Found {
         )
     });
     hold.into_iter().chain(obstacles).chain(marked).collect()
+}
+
+fn cancelled_moves(_: &Inspection, state: &State) -> Found {
+    let all = state.cancelled_moves().map(|it| {
+        let (name, rest) = (state.partition_name(&it.key), named("broker", &it.replicas));
+        let text = format!(
+            "the leader has cancelled the move of {name}, because {}. The partition is on {rest}; \
+             free some space and move it again, or choose another broker",
+            it.reason
+        );
+        (vec![it.broker], text)
+    });
+    all.collect()
 }
 
 /// Outside Kafka mode, brokers have no disks to ask about.

@@ -1,4 +1,5 @@
-//! The leader's work on jobs: it drives one [`Mover`] for each.
+//! The leader's work on moves: it drives one [`Mover`] for each job, and cancels the manual moves that
+//! would fill a disk.
 //!
 //! Every command is bound to the leader's term, and the machine checks it again. A lost or refused
 //! command needs no repair, because the next round starts from the state.
@@ -17,8 +18,8 @@ use crate::kraft::metadata::{
     Command, JobChange, JobGoal, JobMove, PartitionKey, State, StoredJob, Timestamp,
 };
 use crate::kraft::mover::{Copies, Mover, Sight, Step};
-use crate::kraft::service::plans::{FULL_PATIENCE, Planner};
-use crate::kraft::service::{Node, ServiceError};
+use crate::kraft::service::plans::{BRIEF_PATIENCE, FULL_PATIENCE, Planner, Shortage};
+use crate::kraft::service::{Node, ServiceError, holds};
 use crate::node::Consistency;
 use crate::quiet::Quiet;
 use crate::raft::Term;
@@ -31,6 +32,9 @@ const WATCH_PAUSE: Duration = Duration::from_millis(500);
 
 /// That pause also lasts this many times as long as the look took, because it reads all partitions.
 const WATCH_PAUSE_FACTOR: u32 = 10;
+
+/// Largest number of manual moves that one round cancels. The jobs wait meanwhile.
+const CANCELS_MAX: usize = 100;
 
 pub(in crate::kraft::service) async fn propose<E: Env>(
     node: &Node<E>,
@@ -62,8 +66,16 @@ struct Leader<'a, E: Env> {
     node: &'a Node<E>,
     term: Term,
     planner: &'a Arc<Planner<E>>,
-    /// The last look at the copies of all jobs, and the time at which it expires.
-    watch: Mutex<Option<(Arc<Copies>, rt::Instant<E>)>>,
+    /// The last look, and the time at which it expires.
+    watch: Mutex<Option<(Arc<Look>, rt::Instant<E>)>>,
+}
+
+/// The copies in flight, by the latest reports of the brokers.
+#[derive(Default)]
+struct Look {
+    of_jobs: Copies,
+    /// The manual moves that do not fit.
+    overflows: BTreeMap<PartitionKey, Shortage>,
 }
 
 /// The leader's memory of one job, until the job's state changes.
@@ -87,13 +99,21 @@ impl<'a, E: Env> Leader<'a, E> {
         let Some(view) = self.node.image().filter(|it| it.state.check_control().is_ok()) else {
             return false;
         };
-        let mut has_worked =
-            view.state.has_unsettled_jobs() && self.propose(JobChange::Settle).await.is_ok();
+        let is_held = holds::has_witness(&view.state);
+        let mut has_worked = !is_held
+            && view.state.has_unsettled_jobs()
+            && self.propose(JobChange::Settle).await.is_ok();
+        if view.state.has_manual_copies() {
+            match self.cancel_overflows(&view.state).await {
+                Ok(is_taken) => has_worked |= is_taken,
+                Err(error) => tracing::debug!(%error, "the cancel of a move did not succeed"),
+            }
+        }
         let jobs = &view.state.jobs().all;
         drivers.retain(|id, it| {
             jobs.get(id).is_some_and(|job| job.is_busy() && job.since == it.since)
         });
-        for (&id, job) in jobs.iter().filter(|(_, job)| job.is_busy()) {
+        for (&id, job) in jobs.iter().filter(|(_, job)| job.is_busy() && !is_held) {
             let driver = drivers.entry(id).or_insert_with(|| Driver {
                 leader: self,
                 id,
@@ -119,16 +139,43 @@ impl<'a, E: Env> Leader<'a, E> {
         outcome
     }
 
-    /// The copies in flight, by the latest reports. Waits for no broker.
-    async fn copies(&self) -> Result<Arc<Copies>, ServiceError> {
-        let begun = rt::now::<E>();
-        if let Some((copies, _)) = self.watch.lock().clone().filter(|(_, end)| begun < *end) {
-            return Ok(copies);
+    /// Returns whether a move was cancelled.
+    async fn cancel_overflows(&self, state: &State) -> Result<bool, ServiceError> {
+        let cancel = |(&(topic, partition_id), it): (&PartitionKey, &Shortage)| {
+            let (broker, reason) = (it.broker, it.to_string());
+            let change = JobChange::CancelMove { topic, partition_id, broker, reason };
+            let command = Command::Job(change.clone());
+            let tried = state.preview_command(state.last_change(), &command);
+            (state.knows(&command) && tried.is_ok()).then_some(change)
+        };
+        if self.look().await?.overflows.iter().find_map(cancel).is_none() {
+            return Ok(false);
         }
-        let copies = Arc::new(self.planner.room(self.node, Duration::ZERO).await?.copies());
+        // The first look after a pause has old reports. An operator may have freed a disk since.
+        let overflows = self.planner.room(self.node, BRIEF_PATIENCE).await?.overflows();
+        *self.watch.lock() = None;
+        let all = overflows.iter().filter_map(|it| Some((it, cancel(it)?))).take(CANCELS_MAX);
+        let all: Vec<_> = all.collect();
+        let has_any = !all.is_empty();
+        for ((key, reason), change) in all {
+            self.propose(change).await?;
+            let partition = state.partition_name(key);
+            tracing::warn!(partition, %reason, "cancelled a move that would fill a disk");
+        }
+        Ok(has_any)
+    }
+
+    /// Waits for no broker.
+    async fn look(&self) -> Result<Arc<Look>, ServiceError> {
+        let begun = rt::now::<E>();
+        if let Some((look, _)) = self.watch.lock().clone().filter(|(_, end)| begun < *end) {
+            return Ok(look);
+        }
+        let room = self.planner.room(self.node, Duration::ZERO).await?;
+        let look = Arc::new(Look { of_jobs: room.copies(), overflows: room.overflows() });
         let pause = WATCH_PAUSE.max((rt::now::<E>() - begun) * WATCH_PAUSE_FACTOR);
-        *self.watch.lock() = Some((Arc::clone(&copies), begun + pause));
-        Ok(copies)
+        *self.watch.lock() = Some((Arc::clone(&look), begun + pause));
+        Ok(look)
     }
 }
 
@@ -141,12 +188,12 @@ impl<E: Env> Driver<'_, E> {
     async fn step(&mut self) -> Result<bool, ServiceError> {
         let is_copying =
             self.leader.node.image().is_some_and(|it| it.state.jobs().flight_count() > 0);
-        let copies = if is_copying { self.leader.copies().await? } else { Arc::default() };
+        let look = if is_copying { self.leader.look().await? } else { Arc::default() };
         let Some(view) = self.leader.node.image() else { return Ok(false) };
         let state: &State = &view.state;
         let job = state.jobs().all.get(&self.id).filter(|job| job.since == self.since);
         let Some(job) = job else { return Ok(false) };
-        let sight = sight(state, job, &copies, self.now());
+        let sight = sight(state, job, &look.of_jobs, self.now());
         match self.mover.next(&sight) {
             Step::Plan => self.plan(job, &sight).await?,
             Step::Begin(moves) => {

@@ -1,4 +1,5 @@
-//! The operations on jobs and cordons. `drive` has the leader's work, and `status` the answers.
+//! The operations on jobs and cordons. `drive` has the leader's work, `status` the answers, and
+//! `admission` the check of manual moves.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,6 +19,7 @@ use crate::kraft::metadata::{
 };
 use crate::node::{Consistency, ProposeError, ReadError};
 
+mod admission;
 pub(super) mod drive;
 mod sight;
 pub(super) mod status;

@@ -44,6 +44,7 @@ pub(super) fn sight(state: &State, job: &StoredJob, copies: &Copies, now: Durati
     let is_absent = |id: &BrokerId| {
         state.is_awaited(*id)
             || state.has_diverged(*id)
+            || state.lag_of(*id).is_some()
             || state.broker(&(*id).into()).is_some_and(|it| !it.fields.is_active())
     };
     let free = usize::from(job.max_moves).saturating_sub(state.partition_troubles().moving);

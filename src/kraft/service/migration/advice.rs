@@ -1,6 +1,6 @@
 //! The open ends of a takeover, each with its repair.
 
-use super::preflight::{ABSENCE_LIMIT, ARRIVAL_LIMIT, Report};
+use super::preflight::{ARRIVAL_LIMIT, Report};
 use crate::kraft::metadata::{BrokerId, State};
 
 /// The reasons why a takeover that leads will not complete without the operator.
@@ -25,13 +25,13 @@ pub(super) fn warnings(state: &State, report: Option<&Report>) -> Vec<String> {
 }
 
 pub(super) fn absence(state: &State, id: BrokerId, stranded: Option<&str>) -> String {
-    let risk = "If it runs, it goes on leading after its fencing, and loses the messages that it \
-                acknowledges with acks=1";
     let outlook = match stranded {
-        _ if !state.is_absent(id) => format!("the nodes no longer wait for it. {risk}"),
+        _ if !state.is_absent(id) => "the nodes no longer wait for it. If it runs, it goes on \
+            leading after its fencing, and loses the messages that it acknowledges with acks=1"
+            .to_owned(),
         Some(obstacles) => format!(
-            "the nodes cannot hand back ({obstacles}). They fence it after {} s of silence. {risk}",
-            ABSENCE_LIMIT.as_secs()
+            "the nodes cannot hand back ({obstacles}). They do not fence it, because it may still \
+             serve clients. If it is dead, the partitions that it leads take no messages"
         ),
         None => format!("the nodes hand back after {} s of silence", ARRIVAL_LIMIT.as_secs()),
     };

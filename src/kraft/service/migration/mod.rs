@@ -146,7 +146,7 @@ impl<E: Env> Service<E> {
     }
 
     /// Takes the operator's word that the processes of these controllers and brokers have ended. The
-    /// takeover then waits for none of them.
+    /// takeover then waits for none of them. Refuses if the leader finds one of them running.
     pub(crate) async fn confirm_stopped(
         &self,
         ids: Vec<BrokerId>,
@@ -170,6 +170,16 @@ impl<E: Env> Service<E> {
             ))
             .into());
         }
+        let open: Vec<_> =
+            state.unproven_voters().into_iter().chain(state.unarrived_brokers()).collect();
+        // A shadow stores no confirmation. But a false one must fail before the takeover begins.
+        let is_coming =
+            |id: BrokerId| own.phase == Phase::Shadow && state.broker(&id.into()).is_some();
+        let mut doubtful = ids.clone();
+        doubtful.retain(|id| open.contains(id) || is_coming(*id));
+        if !doubtful.is_empty() {
+            self.examine(state, MigrationRequest::ConfirmStopped(doubtful), &deadline).await?;
+        }
         // The end of its absence would let a dead broker gain leaderships.
         let stopped =
             state.unarrived_brokers().filter(|id| ids.contains(id) && !options.validate_only);
@@ -182,11 +192,7 @@ impl<E: Env> Service<E> {
                 Err(error) => return Err(error),
             }
         }
-        let is_open = state
-            .unproven_voters()
-            .into_iter()
-            .chain(state.unarrived_brokers())
-            .any(|id| ids.contains(&id));
+        let is_open = open.iter().any(|id| ids.contains(id));
         self.take(state, is_open.then_some(Switch::ConfirmStopped(ids)), options, &deadline).await
     }
 

@@ -25,14 +25,18 @@ const MARK: &[u8] = b"\0migration";
 /// The nodes hand back when they have listened this long for a broker that has not arrived.
 pub(crate) const ARRIVAL_LIMIT: Duration = Duration::from_secs(15);
 
-/// If they cannot, they stop waiting after this time. It lets the operator stop that broker, and
-/// bounds the outage of a dead broker's partitions.
-pub(crate) const ABSENCE_LIMIT: Duration = Duration::from_mins(2);
-
 const _: () = assert!(SETTLING.as_secs() < ARRIVAL_LIMIT.as_secs(), "a handback needs its checks");
 
 /// Kafka's controllers elect a leader, or find a new one of YAKt, well within this time.
 pub(crate) const SETTLING: Duration = Duration::from_secs(10);
+
+/// The fault and the repair of a controller whose log shows this `sign` of another history.
+pub(crate) fn foreign_log(sign: &str) -> String {
+    format!(
+        "its log may begin with records that this cluster never had, as after a format with \
+         --standalone ({sign}); stop it, move its folder __cluster_metadata-0 aside, and start it"
+    )
+}
 
 /// A step that the operator asks for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -41,6 +45,7 @@ pub(crate) enum MigrationRequest {
     HandBack(Vec<BrokerId>),
     Thaw,
     Retire(Vec<BrokerId>),
+    ConfirmStopped(Vec<BrokerId>),
 }
 
 /// The result of the checks before a step.
@@ -79,7 +84,7 @@ pub(crate) struct Report {
 pub(crate) struct Details {
     /// The signposts that answer, but fetch nothing.
     pub(crate) idle: Vec<BrokerId>,
-    /// The unproven voters whose hosts refuse connections.
+    /// The unproven voters whose addresses a node has taken.
     pub(crate) dead: BTreeSet<BrokerId>,
     /// The voters whose proof of the seal is overdue.
     pub(crate) unproven: Vec<String>,

@@ -1,7 +1,7 @@
 //! The problems of a move between the quorums, and those that only the leader's report shows.
 
 use super::advice::absence;
-use super::preflight::{Details, Report, SETTLING};
+use super::preflight::{Details, Report, SETTLING, foreign_log};
 use super::status::{migration, phase};
 use crate::kraft::api::{ForeignController, MigrationPhase};
 use crate::kraft::metadata::State;
@@ -18,9 +18,13 @@ pub(in crate::kraft::service) fn all(
              it; let it connect to every node's Kafka address"));
     let absent =
         state.unarrived_brokers().map(|id| absence(state, id, details.stranded.as_deref()));
+    let foreign = state
+        .foreign_voters()
+        .map(|id| format!("controller {id}: {}", foreign_log("it has led a quorum of its own")));
     let observed = [
         ("absent_broker", absent.collect()),
         ("bad_setting", details.bad_settings.iter().cloned().collect()),
+        ("foreign_log", foreign.collect()),
         ("idle_signpost", idle.collect()),
         ("unproven_seal", details.unproven.clone()),
         ("wrong_address", details.wrong_addresses.clone()),

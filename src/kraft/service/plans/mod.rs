@@ -25,6 +25,7 @@ mod survey;
 pub(crate) use self::disks::Volume;
 pub(super) use self::inspection::Inspection;
 pub(crate) use self::planner::{BRIEF_PATIENCE, FULL_PATIENCE, Planner};
+pub(super) use self::room::{Room, Shortage};
 pub(super) use self::sizes::leader_of;
 #[cfg(feature = "kafka")]
 pub(crate) use self::{

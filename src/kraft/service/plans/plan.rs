@@ -99,6 +99,7 @@ impl<'a> Draft<'a> {
         });
         let absent =
             all.clone().filter(|it| !it.is_closed() && !it.is_active()).map(|it| it.broker_id);
+        let absent = absent.chain(state.lagging_brokers().map(|(id, _)| id));
         Self {
             state,
             sizes,
@@ -325,7 +326,11 @@ impl<'a> Draft<'a> {
         let has_cordon = others.any(|(_, it)| {
             it.broker.is_active() && !self.state.is_move_target(it.broker.broker_id)
         });
-        let cordon = if has_cordon { ", or is cordoned" } else { "" };
+        let cordon = match self.state.lagging_brokers().next() {
+            Some(_) if has_cordon => ", lags behind the metadata, or is cordoned",
+            _ if has_cordon => ", or is cordoned",
+            _ => "",
+        };
         let is_spared = |id: &BrokerId| !self.goal.admits(*id) && !self.goal.names(*id);
         let spared = if self.loads.keys().any(is_spared) { ", or must be left alone" } else { "" };
         format!("every other active broker has a replica of it{cordon}{spared}")

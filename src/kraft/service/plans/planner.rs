@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join;
+use parking_lot::Mutex;
 
 use super::inspection::{BRIEF_PARTITIONS, CensusTaker, Inspection, is_large};
 use super::plan::plan;
@@ -12,7 +13,7 @@ use super::sizes::Sizes;
 use super::survey::{ANSWER_LIMIT, Depth, Reach, Survey};
 use crate::env::Env;
 use crate::kraft::api::MovePlan;
-use crate::kraft::metadata::{BrokerId, JobGoal, State, Timestamp};
+use crate::kraft::metadata::{BrokerId, Command, JobGoal, State, Timestamp};
 use crate::kraft::service::{Node, Service, ServiceError, find_topic};
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
 
@@ -34,12 +35,15 @@ pub(crate) struct Planner<E: Env> {
     pub(in crate::kraft::service) volumes: Arc<Survey<E>>,
     pub(super) census: Arc<CensusTaker<E>>,
     turn: Arc<tokio::sync::Mutex<()>>,
+    /// The requests for manual moves that are under way at this node, oldest first.
+    pub(in crate::kraft::service) requests: Mutex<Vec<Weak<[Command]>>>,
 }
 
 impl<E: Env> Default for Planner<E> {
     fn default() -> Self {
         let [survey, volumes] = [Depth::Replicas, Depth::Volumes].map(Survey::new);
-        Self { survey, volumes, census: CensusTaker::new(), turn: Arc::default() }
+        let (turn, requests) = Default::default();
+        Self { survey, volumes, census: CensusTaker::new(), turn, requests }
     }
 }
 

@@ -18,8 +18,9 @@ impl Remedy {
     fn of(state: &State, lost: &BTreeSet<BrokerId>, it: &PartitionRecord) -> Self {
         let eligible = state.eligible_leaders(&it.topic, it.partition_id).unwrap_or_default();
         let vacancy = state.vacancy(&it.topic, it.partition_id);
-        let (mut running, claimants) =
-            vacancy.map(|it| (it.candidates, it.claimants)).unwrap_or_default();
+        let (mut running, claimants) = vacancy
+            .map(|it| (it.candidates, [it.claimants, it.missed].concat()))
+            .unwrap_or_default();
         running.retain(|id| !lost.contains(id));
         // The new replica of a move may be empty.
         running.sort_by_key(|id| (it.adding.contains(id), eligible.last_known != Some(*id)));

@@ -5,13 +5,16 @@ use serde_json::{Value, json};
 use yakt::internal::kafka::inspect::Proposed;
 use yakt::internal::kafka::protocol::records::{LogRecord, PartitionRecord, RegisterBrokerRecord};
 use yakt::internal::metadata::{
-    AllocateProducerIds, AlterConfigs, AlterPartition, Change, ClientResource, ConfigChange,
-    ConfigOperation, CreateTopic, DeleteTopic, ElectLeaders, Election, IsrMember, KafkaChange,
-    KafkaResource, Layout, ReassignPartition, RegisterBroker, ReplicaDirectory, Session,
-    TokenPeriod, UnregisterBroker, UpdateFeature,
+    AllocateProducerIds, AlterConfigs, AlterPartition, BrokerFile, Change, ChosenLeader,
+    ChosenLeaders, ClientResource, ConfigChange, ConfigOperation, CreateTopic, DeleteTopic,
+    ElectLeaders, Election, ElectionCause, Finding, IsrMember, KafkaChange, KafkaResource, Layout,
+    ReassignPartition, RegisterBroker, ReplicaDirectory, Revival, Session, TokenPeriod,
+    UnregisterBroker, UpdateFeature,
 };
 use yakt::machine::Timestamp;
-use yakt::metadata::{BrokerRef, ConfigResource, FeatureRange, Incarnation, ScramMechanism, Uuid};
+use yakt::metadata::{
+    BrokerRef, ConfigResource, ElectionRule, FeatureRange, Incarnation, ScramMechanism, Uuid,
+};
 
 use super::model::kafka::known_configs::{
     OF_BROKERS, OF_GROUPS, OF_SUBSCRIPTIONS, OF_TOPICS, Sample,
@@ -25,7 +28,7 @@ pub(crate) mod jobs;
 pub(crate) const KINDS: &[&str] = &[
     "found", "enable", "voter", "resume", "idle", "controller", "levels", "elr",
     "register", "unfence", "fence", "shut down", "unregister", "fail", "assign", "cordon", "block",
-    "create", "delete", "isr", "elect", "move", "cancel",
+    "finding", "create", "delete", "isr", "elect", "install", "move", "cancel",
     "topic config", "broker config", "client config", "main config", "acl", "user", "quota", "token",
 ];
 
@@ -150,6 +153,7 @@ impl Draw<'_> {
             "controller" => KafkaChange::RegisterController(of(json!({
                 "id": 100 + node, "incarnation": self.fresh(), "listeners": [], "features": self.features(),
             }))),
+            "elr" if self.one_in(2) => KafkaChange::TurnOnEligible,
             "elr" => KafkaChange::Trusted(Change::UpdateFeature(self.level(FEATURES[0]))),
             "levels" => {
                 let mut names = self.some(&FEATURES, usize::from(only_if_unused));
@@ -204,11 +208,49 @@ impl Draw<'_> {
         }
     }
 
+    fn finding(&mut self, broker: Incarnation) -> KafkaChange {
+        let [min_isr, replication_factor, partitions] = [(); 3].map(|()| self.pick(&[1, 2]));
+        let file = Some(BrokerFile { min_isr, replication_factor, partitions });
+        let finding = match self.below(12) {
+            0 => {
+                return KafkaChange::SetElectionRule(
+                    self.pick(&[ElectionRule::Safe, ElectionRule::Kafka]),
+                );
+            }
+            1 => return KafkaChange::DismissBroker(broker.broker_id),
+            2 => Finding::Ahead,
+            3 => Finding::Lagging(String::new()),
+            4 => Finding::CaughtUp,
+            5 => Finding::Called { file: None, obstacle: Some(String::new()) },
+            _ => Finding::Called { file, obstacle: None },
+        };
+        KafkaChange::NoteBroker(broker, finding)
+    }
+
+    /// The nodes' own election for an offline partition.
+    fn installation(&mut self) -> Option<KafkaChange> {
+        let offline: Vec<_> = self.partitions.iter().filter(|it| it.leader < 0).cloned().collect();
+        let it = self.some(&offline, 1).pop()?;
+        let revival = Revival {
+            topic: it.topic,
+            partition_id: of(it.index),
+            partition_epoch: of(it.partition_epoch),
+            leader: of(self.pick(&it.replicas)),
+            replicas: None,
+        };
+        Some(KafkaChange::InstallLeaders(ChosenLeaders {
+            cause: ElectionCause::Automatic,
+            asked: Timestamp::from_micros(self.model.now),
+            choices: vec![ChosenLeader { revival, logs: vec![], is_proven: self.one_in(2) }],
+        }))
+    }
+
     fn of_broker(&mut self, kind: &str) -> Option<KafkaChange> {
         let (broker, count) = (self.broker(kind), self.below(4));
         let id = broker.broker_id;
         Some(KafkaChange::Trusted(match kind {
             "register" => return Some(self.registration(broker)),
+            "finding" => return Some(self.finding(broker)),
             "fail" => {
                 return Some(KafkaChange::FailDirectories {
                     broker,
@@ -272,6 +314,7 @@ impl Draw<'_> {
         let it = self.some(&self.partitions.clone(), 1).pop().unwrap_or_default();
         let (topic, partition_id) = (it.topic, of(it.index));
         Some(KafkaChange::Trusted(match kind {
+            "install" => return self.installation(),
             "create" => Change::CreateTopic(self.creation()),
             "delete" if self.one_in(3) => Change::DeleteTopic(DeleteTopic { topic }),
             "elect" => {

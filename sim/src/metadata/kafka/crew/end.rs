@@ -4,8 +4,9 @@
 //! 2. After an upgrade, the cluster rises to the levels of the newest release.
 //! 3. Every partition with messages gets all replicas in sync, and acknowledges another message.
 //! 4. Every replica has all messages that must survive.
-//! 5. In some runs, [plans and a repair](super::plans) must fit the brokers' disks.
-//! 6. Without brokers, the log gets a no-op. One run in four waits for it.
+//! 5. In some runs, a [broker has a fault](super::findings) that the health must name.
+//! 6. In some runs, [plans and a repair](super::plans) must fit the brokers' disks.
+//! 7. Without brokers, the log gets a no-op. One run in four waits for it.
 
 use std::time::Duration;
 
@@ -34,6 +35,23 @@ impl Crew {
         } else {
             jobs::finish(self).await?;
         }
+        self.await_recovery(upgrades).await?;
+        let cluster = &self.site.cluster;
+        if !cluster.is_unrecoverable() && !heals && self.check_findings().await? {
+            self.await_recovery(false).await?;
+        }
+        self.reserve(true);
+        if !cluster.is_unrecoverable() && !heals {
+            self.check_plans().await?;
+        }
+        self.site.ids().into_iter().for_each(|id| self.site.kill(id));
+        if !cluster.is_unrecoverable() && cluster.world().draw().is_multiple_of(4) {
+            cluster.wait_for(RETURN_LIMIT, || self.site.judged(|judge| judge.check_idle())).await?;
+        }
+        Ok(())
+    }
+
+    async fn await_recovery(&self, upgrades: bool) -> Result<(), Violation> {
         let (cluster, deadline) = (&self.site.cluster, rt::now::<SimEnv>() + RETURN_LIMIT);
         // Nodes that have lost acknowledged entries owe their brokers nothing.
         while !cluster.is_unrecoverable() {
@@ -49,14 +67,6 @@ impl Crew {
             }
             rt::sleep::<SimEnv>(Duration::from_millis(200)).await;
         }
-        self.reserve(true);
-        if !cluster.is_unrecoverable() && !heals {
-            self.check_plans().await?;
-        }
-        self.site.ids().into_iter().for_each(|id| self.site.kill(id));
-        if !cluster.is_unrecoverable() && cluster.world().draw().is_multiple_of(4) {
-            cluster.wait_for(RETURN_LIMIT, || self.site.judged(|judge| judge.check_idle())).await?;
-        }
         Ok(())
     }
 
@@ -64,7 +74,8 @@ impl Crew {
     async fn recover(&self, upgrades: bool) -> Result<(), String> {
         let partitions = self.repair_partitions(upgrades).await?;
         let checks = partitions.iter().map(|it| self.check_messages(it));
-        futures_util::future::try_join_all(checks).await.map(drop)
+        futures_util::future::try_join_all(checks).await?;
+        self.check_no_findings()
     }
 
     /// Returns the partitions with messages, if all their replicas are in sync.
@@ -84,9 +95,11 @@ impl Crew {
             Some(named.filter(|(name, _)| name.starts_with(DATA)).collect::<Vec<_>>())
         });
         let partitions = partitions.unwrap_or_default();
-        // With all brokers back, a partition may lack a leader only if it has no candidate.
-        let is_orphan =
-            |it: &PartitionRecord| it.isr.iter().chain(it.elr.iter().flatten()).next().is_none();
+        // With all brokers back, a partition needs an operator only if its full ISR is gone.
+        let is_orphan = |it: &PartitionRecord| {
+            it.isr.iter().chain(it.elr.iter().flatten()).next().is_none()
+                && !site.judged(|judge| judge.model().is_election_due(key(it)))
+        };
         for (name, it) in partitions.iter().filter(|(_, it)| is_orphan(it)) {
             self.elect_unclean(name.clone(), it.index).await;
         }

@@ -136,6 +136,8 @@ impl Crew {
             Fault::Stop => disk.process.wants_to_stop = true,
             Fault::Pause => disk.process.is_paused = true,
             Fault::Isolate => disk.process.is_alone = true,
+            Fault::Forbid => disk.quirks.is_forbidding = true,
+            Fault::Blind => disk.quirks.is_blind = true,
             Fault::FailDirectory => disk.process.failed = disk.directories.get(1).copied(),
             Fault::Cordon => disk.process.cordoned = disk.directories[below(count)..].to_vec(),
             _ => {}
@@ -158,7 +160,9 @@ impl Crew {
             world.resume(&host(id));
         }
         if let Some(disk) = self.site.broker(id) {
-            let process = &mut disk.lock().process;
+            let Disk { process, quirks, .. } = &mut *disk.lock();
+            quirks.is_forbidding &= fault != Fault::Forbid;
+            quirks.is_blind &= fault != Fault::Blind;
             process.is_paused &= fault != Fault::Pause;
             process.is_alone &= fault != Fault::Isolate;
             process.cordoned.retain(|_| fault != Fault::Cordon);

@@ -2,6 +2,7 @@
 //!
 //! After the faults, healing must come to rest, and the health must name exactly the true dangers.
 //! Then a broker or a directory dies, or a disk fills up during a copy. Nobody gives a command.
+//! At last, healing is off, and an operator [moves partitions](super::jobs).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -96,7 +97,7 @@ impl Crew {
         self.send(alter(json!({ "enabled": true, "afterMs": 1_000 + 1_000 * below(5) }))).await;
     }
 
-    fn change_space(&self, id: i32, change: impl FnOnce(&mut Space)) {
+    pub(super) fn change_space(&self, id: i32, change: impl FnOnce(&mut Space)) {
         if let Some(space) = &mut self.site.disk(id).lock().space {
             change(space);
         }
@@ -128,7 +129,8 @@ impl Crew {
                     _ => {}
                 }
             }
-            self.insist(json!({ "enabled": false }), |it| !it.jobs.healing.is_on).await
+            self.insist(json!({ "enabled": false }), |it| !it.jobs.healing.is_on).await?;
+            if cluster.has_rotten() { Ok(()) } else { self.check_manual_moves().await }
         };
         let checked =
             checked.await.or_else(|it| if cluster.is_unrecoverable() { Ok(()) } else { Err(it) });
@@ -251,7 +253,7 @@ impl Crew {
     }
 
     /// Gives all disks so much room that every move fits.
-    fn enlarge_disks(&self) {
+    pub(super) fn enlarge_disks(&self) {
         for id in 1..=BROKERS {
             self.change_space(id, |it| it.capacity += 1_000 * UNIT);
         }

@@ -23,6 +23,7 @@ use crate::world::runtime::spawn;
 mod admin;
 mod end;
 mod faults;
+mod findings;
 mod healing;
 mod import;
 mod jobs;
@@ -119,6 +120,9 @@ impl Crew {
                 self.elect_by_client(&name(topic)).await;
             }
             Action::Elect { topic } => self.elect_unclean(name(topic), 0).await,
+            Action::KafkaRule => {
+                self.send(Request::post("/alter_election_rule", json!({ "rule": "kafka" }))).await;
+            }
             Action::CanStop { broker } => {
                 self.send(Request::get(format!(
                     "/can_stop_brokers?brokers={broker}&acceptUnavoidable=true"

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde_json::json;
 use yakt::api::{
     MovePlan, PartitionName, RecordLoss, RepairPlan, RepairRequest, UncleanElectionRequest,
 };
@@ -17,6 +18,8 @@ use super::super::site::BROKERS;
 use super::super::volumes::{MESSAGE_BYTES, VOLUME_BYTES};
 use super::super::{process, requests};
 use super::{Crew, RETURN_LIMIT};
+use crate::metadata::jobs::{self, Brokers};
+use crate::record::request::Request;
 use crate::record::{Violation, hosts};
 use crate::world::env::SimEnv;
 
@@ -201,9 +204,21 @@ impl Crew {
         Ok(Some(topic))
     }
 
+    /// Only the dead broker 3 has all messages. If its disk is lost, the others are the best copies.
+    async fn check_blind_removal(&self, topic: Uuid) -> Result<(), Violation> {
+        let body = json!({ "topicUUID": topic, "partitionId": 0, "replicas": [3] });
+        let tried = jobs::ask(self, Request::post("/reassign_partition?validateOnly=true", body));
+        let left = tried.await.map(|it| it["fields"]["replicas"].clone());
+        if left == Some(json!([3])) && self.model().version >= 5 {
+            return Err(Violation::safety("plans: a move deletes the only readable replicas"));
+        }
+        Ok(())
+    }
+
     async fn check_repair(&self) -> Result<(), Violation> {
         let (site, name, lost) = (&self.site, format!("{DATA}lost"), [broker_id(3)]);
         let Some(topic) = self.lose_broker(&name).await? else { return Ok(()) };
+        self.check_blind_removal(topic).await?;
         let longest = (1..=2).map(|id| site.disk(id).lock().bytes((topic, 0))).max();
         let plan =
             self.call(move |client| async move { plan_repair(&client, &lost).await }).await?;

@@ -54,6 +54,7 @@ impl Crew {
         self.site.with_judges(|it| {
             it.answers.restored(if imported.is_some() { 0 } else { index });
             it.ledger.restored();
+            std::mem::take(&mut it.full_isrs);
             it.healing.is_restored = true;
             it.epochs = Epochs::default();
         });

@@ -67,10 +67,13 @@ pub(super) fn needs_no_request(
                 | K::SweepTokens { .. }
                 | K::Idle
                 | K::NoteDivergence(..)
+                | K::NoteBroker(..)
+                | K::TurnOnEligible
                 | K::Job(
                     JobChange::Advance { .. }
                         | JobChange::End { .. }
                         | JobChange::Settle
+                        | JobChange::CancelMove { .. }
                         | JobChange::Heal(HealChange::Start { .. } | HealChange::Note { .. })
                 )
         ),

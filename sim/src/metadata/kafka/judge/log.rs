@@ -170,7 +170,10 @@ impl Read for FetchRequest {
             require(!at.image.voters.contains_key(&self.replica.id), error::INVALID_REGISTRATION)?;
             let is_own =
                 asked.offset == 0 || (at.first_offset() + 1..=at.end()).contains(&asked.offset);
-            require(is_own, error::OFFSET_OUT_OF_RANGE).and(Ok((at.first_offset(), at.end())))
+            let is_refused =
+                at.model.refuses_fetch(self.replica.id.cast_unsigned(), asked.offset == 0);
+            require(is_own && !is_refused, error::OFFSET_OUT_OF_RANGE)
+                .and(Ok((at.first_offset(), at.end())))
         };
         if let error::INVALID_REGISTRATION | error::OFFSET_OUT_OF_RANGE = told.error {
             ensure(told.leader.id < 0, "it names a leader to a stranger")?;

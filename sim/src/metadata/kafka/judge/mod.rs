@@ -54,7 +54,7 @@ mod writes;
 #[derive(Debug)]
 pub(super) struct KafkaJudge {
     setup: Setup,
-    /// The model at the start, and after each change of its records, jobs, rescue, guard rails or version.
+    /// The model at the start, and after each change of its records, jobs, findings, guard rails or version.
     steps: Vec<Step>,
     /// The nodes' newest state.
     latest: Option<State>,
@@ -234,14 +234,20 @@ impl KafkaJudge {
     ) -> Result<(), String> {
         self.latest = Some(state.clone());
         let unwritten = self.steps.last().map(|Step { model, .. }| {
-            (model.version, &model.jobs, &model.rescue, model.guard_rails())
+            (model.version, &model.jobs, &model.rescue, &model.findings, model.guard_rails())
         });
         let Some((logged, model)) = oracle.newest() else { return Ok(()) };
         if logged.index != index
             || (logged.fetched.is_empty()
                 && logged.inheritance.is_none()
                 && unwritten
-                    == Some((model.version, &model.jobs, &model.rescue, model.guard_rails())))
+                    == Some((
+                        model.version,
+                        &model.jobs,
+                        &model.rescue,
+                        &model.findings,
+                        model.guard_rails(),
+                    )))
         {
             return Ok(());
         }

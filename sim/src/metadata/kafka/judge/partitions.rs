@@ -11,8 +11,8 @@ use yakt::internal::kafka::protocol::brokers::{
 use yakt::internal::kafka::protocol::records::{LogRecord, PartitionRecord};
 use yakt::internal::kafka::protocol::security::acl;
 use yakt::internal::metadata::{
-    AlterPartition, Change, ElectLeaders, Election, IsrMember, KafkaChange, ReassignPartition,
-    ReplicaDirectory,
+    AlterPartition, Change, ElectLeaders, Election, IsrMember, JobChange, KafkaChange,
+    ReassignPartition, ReplicaDirectory,
 };
 use yakt::metadata::{BrokerId, PartitionId, RecordOffset, Uuid};
 
@@ -275,6 +275,20 @@ impl Write for AlterPartitionReassignmentsRequest {
 
     fn code(&self, outcome: Result<&Model, i16>, _: &str) -> i16 {
         by_name(outcome)
+    }
+
+    /// The node may refuse a move by itself.
+    fn choices(wish: &Proposed, before: &Model, _: Option<&Step>, _: &Case<'_>) -> Vec<Proposed> {
+        let mut all = vec![wish.clone()];
+        if let Proposed::Kafka(
+            KafkaChange::Trusted(Change::ReassignPartition(it)) | KafkaChange::ReassignEqually(it),
+        ) = wish
+            && before.may_refuse_move(it)
+        {
+            let refusal = JobChange::RefuseMove { topic: it.topic, reason: String::new() };
+            all.push(Proposed::Kafka(KafkaChange::Job(refusal)));
+        }
+        all
     }
 
     fn check(&self, answer: &Self::Response, _: &mut Case<'_>) -> Checked {

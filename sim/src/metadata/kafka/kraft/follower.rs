@@ -8,7 +8,7 @@ use yakt::sometimes;
 
 use super::log::Position;
 use super::replica::{FETCH_TIMEOUT, Replica, Role, now};
-use super::setup::{directory, is_node};
+use super::setup::is_node;
 
 impl Replica {
     /// The leader to fetch from. Without one, the replica asks the addresses in its file.
@@ -23,7 +23,7 @@ impl Replica {
             leader_epoch: self.epoch,
             offset,
             last_epoch,
-            directory: directory(self.id),
+            directory: self.directory,
             high_watermark: self.high_watermark.unwrap_or(-1),
             ..Default::default()
         }
@@ -36,7 +36,7 @@ impl Replica {
             leader_epoch: self.epoch,
             snapshot: SnapshotId { end_offset: id.end, epoch: id.epoch },
             position: (bytes.len() as u64).cast_signed(),
-            directory: directory(self.id),
+            directory: self.directory,
         })
     }
 
@@ -133,6 +133,7 @@ impl Replica {
             ));
         }
         self.log.install(id, bytes.into())?;
+        self.is_foreign = false;
         self.raise_high_watermark(id.end)
     }
 }

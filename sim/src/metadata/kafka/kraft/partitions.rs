@@ -72,7 +72,7 @@ fn change(
     }
     let factor = image.partitions[&(next.topic, 0)].replicas.len();
     let is_short = image.keeps_elr()
-        && next.isr.len() < Settings::of(&image.configs, -1, name).isr_min.min(factor);
+        && next.isr.len() < Settings::of(&image.configs, -1, name).isr_min.unwrap_or(1).min(factor);
     let mut elr: BTreeSet<_> = before.elr.iter().flatten().chain(&before.isr).copied().collect();
     elr.retain(|id| is_short && !next.isr.contains(id) && Some(*id) != suspect);
 

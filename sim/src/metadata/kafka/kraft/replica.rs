@@ -56,6 +56,10 @@ pub(super) struct Tenure {
 pub(crate) struct Replica {
     pub(crate) id: i32,
     pub(crate) setup: Setup,
+    pub(super) directory: Uuid,
+    /// Whether its log begins with the records of another quorum. It holds a copy of the true ones in
+    /// their place, because no message shows the difference.
+    pub(crate) is_foreign: bool,
     first_voters: Arc<[Voter]>,
     pub(crate) log: Log,
     pub(crate) epoch: i32,
@@ -77,6 +81,8 @@ impl Replica {
     pub(crate) fn new(id: i32, setup: Setup) -> Self {
         Self {
             id,
+            directory: directory(id),
+            is_foreign: false,
             first_voters: setup.voters().into(),
             setup,
             log: Log::default(),
@@ -97,6 +103,10 @@ impl Replica {
     pub(crate) fn start(&mut self) {
         self.log.reopen();
         self.high_watermark = None;
+        if self.is_standalone() {
+            (self.leader, self.leader_endpoint) = (Some(self.id), Some(endpoint(self.id)));
+            return self.enter(Role::Leader);
+        }
         self.leader_endpoint = self.leader.and_then(|id| self.endpoint_of(id));
         self.leader_listeners = self.leader.map_or(0, |id| self.listeners_of(id).len());
         self.enter(match () {
@@ -112,7 +122,8 @@ impl Replica {
 
     /// The voters of the latest record that it has noticed, committed or not.
     pub(crate) fn voters(&self) -> &Arc<[Voter]> {
-        self.log.last().noticed.as_ref().unwrap_or(&self.first_voters)
+        let noticed = self.log.last().noticed.as_ref().filter(|_| !self.is_standalone());
+        noticed.unwrap_or(&self.first_voters)
     }
 
     pub(super) fn has_voter(&self, id: i32, directory: Uuid) -> bool {
@@ -122,7 +133,7 @@ impl Replica {
     }
 
     pub(crate) fn is_voter(&self) -> bool {
-        self.has_voter(self.id, directory(self.id))
+        self.has_voter(self.id, self.directory)
     }
 
     pub(crate) fn endpoint_of(&self, voter: i32) -> Option<Endpoint> {
@@ -166,6 +177,26 @@ impl Replica {
     ) -> Result<(), String> {
         *self = Self { epoch, ..Self::new(self.id, self.setup.clone()) };
         self.log.install(end, snapshot)
+    }
+
+    /// `kafka-storage.sh format --standalone`. It then leads epoch 0, which no other leader uses.
+    pub(crate) fn format_standalone(&mut self, directory: Uuid) {
+        let mut log = std::mem::take(&mut self.log);
+        let first = log.batches_from(0).first().filter(|_| log.snapshot.position.end == 0);
+        log.truncate(first.unwrap_or(&log.snapshot).position.end);
+        let own = self.setup.voters().into_iter().filter(|it| it.id == self.id);
+        let first_voters = own.map(|it| Voter { directory, ..it }).collect();
+        let empty = Self::new(self.id, self.setup.clone());
+        *self = Self { directory, is_foreign: true, first_voters, log, ..empty };
+    }
+
+    const fn is_standalone(&self) -> bool {
+        self.is_foreign && self.epoch == 0
+    }
+
+    /// Moves its folder `__cluster_metadata-0` aside.
+    pub(crate) fn empty_folder(&mut self) {
+        *self = Self { directory: self.directory, ..Self::new(self.id, self.setup.clone()) };
     }
 
     /// Without the file `quorum-state`, the next process begins in the last epoch of its log.
@@ -252,7 +283,7 @@ impl Replica {
             index: 0,
             epoch: self.epoch,
             id: self.id,
-            directory: directory(self.id),
+            directory: self.directory,
             voter_directory: voter.directory,
             last_epoch,
             end_offset,
@@ -261,7 +292,7 @@ impl Replica {
     }
 
     fn is_addressed(&self, id: i32, named: Uuid) -> bool {
-        id < 0 || (id == self.id && (named.is_nil() || named == directory(id)))
+        id < 0 || (id == self.id && (named.is_nil() || named == self.directory))
     }
 
     /// Answers `Vote` with an error code and the vote. Neither side has to be a voter.

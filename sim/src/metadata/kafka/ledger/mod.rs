@@ -34,6 +34,7 @@ pub(super) enum Loss {
 }
 
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(super) struct Ledger {
     accounts: BTreeMap<Key, Account>,
     brokers: BTreeMap<i32, RegisterBrokerRecord>,
@@ -44,6 +45,10 @@ pub(super) struct Ledger {
     /// Whether Kafka's controller has decided the present change.
     is_by_kafka: bool,
     has_elr: bool,
+    /// Whether the nodes wait for the last full ISR, as they do from version 5 on.
+    pub(super) keeps_full_isrs: bool,
+    /// Whether the present command is an election that the nodes hold by themselves.
+    pub(super) is_automatic: bool,
     /// The partitions for which the last command of the nodes has held an unclean election.
     pub(super) elected: Vec<PartitionRecord>,
     /// Whether the next state is that of a backup.
@@ -87,7 +92,16 @@ struct Damage {
     may_lead: bool,
 }
 
+/// The rule that keeps a replica from leading after its crash.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Guard {
+    None,
+    Eligible,
+    FullIsr,
+}
+
 /// The circumstances of a change of a partition.
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 struct Occasion<'a> {
     /// The brokers whose registration the command has added, replaced or removed.
     replaced: &'a BTreeSet<i32>,
@@ -95,15 +109,27 @@ struct Occasion<'a> {
     is_by_operator: bool,
     allows_unclean: bool,
     is_by_kafka: bool,
+    /// Whether the nodes elect by themselves, under the rules of version 5.
+    is_checked: bool,
+    guard: Guard,
 }
 
 impl Ledger {
+    const fn guard(&self) -> Guard {
+        match (self.keeps_full_isrs && !self.is_by_kafka, self.has_elr) {
+            (true, _) => Guard::FullIsr,
+            (false, true) => Guard::Eligible,
+            (false, false) => Guard::None,
+        }
+    }
+
     /// A command has led to `image`, which ends before the offset `end`.
     pub(super) fn applied(&mut self, image: &Image, end: i64) {
         if std::mem::replace(&mut self.end, end) == end && !self.is_restored {
             return;
         }
         self.has_elr = image.keeps_elr();
+        let guard = self.guard();
         let before = std::mem::replace(&mut self.brokers, image.brokers.clone());
         let epoch = |id: &i32| image.brokers.get(id).map(|it| it.broker_epoch);
         let replaced = before.iter().filter(|(id, it)| epoch(id) != Some(it.broker_epoch));
@@ -129,7 +155,7 @@ impl Ledger {
                 account.damaged.clear();
                 continue;
             }
-            account.tolerate(record, self.has_elr);
+            account.tolerate(record, guard);
             for (id, damage) in &mut account.damaged {
                 damage.may_lead |= self.is_by_kafka && epoch(id) >= Some(damage.offset);
             }
@@ -145,6 +171,8 @@ impl Ledger {
                     is_by_operator,
                     allows_unclean,
                     is_by_kafka: self.is_by_kafka,
+                    is_checked: self.is_automatic && guard == Guard::FullIsr,
+                    guard,
                 },
             );
             self.elected
@@ -206,6 +234,7 @@ impl Ledger {
 
     /// The replica on `broker` has lost data. The broker still has the directories `intact`.
     pub(super) fn damaged(&mut self, key: Key, broker: i32, loss: Loss, intact: &[Uuid]) {
+        let guard = self.guard();
         let Some(account) = self.accounts.get_mut(&key) else { return };
         let record = account.record.clone();
         account.split = None;
@@ -224,7 +253,7 @@ impl Ledger {
             Ordering::Equal => Damage { may_lead: known.may_lead, ..new },
             Ordering::Greater => Damage { latest: self.end, ..*known },
         };
-        account.tolerate(&record, self.has_elr);
+        account.tolerate(&record, guard);
     }
 
     /// A producer with `acks=all` was told that `entry` is at `offset`.
@@ -349,13 +378,13 @@ impl Ledger {
 
 impl Account {
     /// Notes the damaged replicas that the rules would elect.
-    fn tolerate(&mut self, record: &PartitionRecord, has_elr: bool) {
+    fn tolerate(&mut self, record: &PartitionRecord, guard: Guard) {
         for (id, damage) in &mut self.damaged {
             // A broker that was fenced before the feature began stays the last member of its ISR.
             let stays = record.leader < 0 && record.isr == [*id];
             damage.may_lead |= match damage.loss {
-                Loss::Unsynced => !has_elr || stays,
-                Loss::Directory => record.replicas == [*id],
+                Loss::Unsynced if guard != Guard::FullIsr => guard == Guard::None || stays,
+                _ => record.replicas == [*id],
             };
         }
     }
@@ -370,12 +399,16 @@ impl Account {
         let is_unclean = (is_elected && record.recovery_state != 0)
             || (!record.isr.is_empty() && record.isr.iter().all(is_stranger));
         let damage = self.damaged.get(&leader);
-        let is_last_resort = self.leaders.values().next_back() == Some(&leader)
+        let is_last_resort = (occasion.guard != Guard::FullIsr || record.replicas == [leader])
+            && self.leaders.values().next_back() == Some(&leader)
             && damage.is_none_or(|it| it.loss == Loss::Unsynced)
             && complete().all(|id| occasion.replaced.contains(id) || self.damaged.contains_key(id));
         let is_allowed = || {
             exemptions::BY_KAFKA.excuses(occasion.is_by_kafka)
-                || exemptions::UNCLEAN.excuses(occasion.is_by_operator || occasion.allows_unclean)
+                || exemptions::UNCLEAN.excuses(
+                    (occasion.is_by_operator && !occasion.is_checked) || occasion.allows_unclean,
+                )
+                || exemptions::CRASHED.excuses(occasion.is_checked && record.recovery_state != 0)
                 || exemptions::LAST_LEADER.excuses(is_last_resort)
         };
         let is_last_member =

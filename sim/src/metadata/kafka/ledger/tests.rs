@@ -193,3 +193,19 @@ fn only_the_writes_of_a_later_leader_excuse_the_loss_of_a_rivals_message() {
     ledger.split();
     assert!(ledger.cuts(KEY, &rival, &empty).is_err());
 }
+
+#[test]
+fn from_version_5_on_a_damaged_replica_leads_only_by_an_admitted_unclean_election() {
+    for (is_automatic, recovery_state, is_excused) in
+        [(false, 0, false), (true, 0, false), (true, 1, true)]
+    {
+        let mut history = History::new(false, false);
+        history.ledger.keeps_full_isrs = true;
+        history.ledger.damaged(KEY, 1, Loss::Unsynced, &[]);
+        history.returns(1, &[], &[]);
+        history.ledger.is_automatic = is_automatic;
+        history.image.partitions.get_mut(&(KEY.0, 0)).unwrap().recovery_state = recovery_state;
+        history.returns(1, &[1], &[]);
+        assert_eq!(history.may_lead_with(&Log::default()), is_excused);
+    }
+}

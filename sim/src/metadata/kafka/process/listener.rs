@@ -82,6 +82,7 @@ impl Process {
             quorum::FetchRequest, it => self.serve_fetch(&it).await;
             quorum::FetchSnapshotRequest, it => self.serve_snapshot(&it);
             quorum::DescribeQuorumRequest, _ => self.look(describe_quorum);
+            quorum::ApiVersionsRequest, _ => self.look(list_levels);
             quorum::DescribeClusterRequest, _ => describe_cluster();
             admin::DescribeConfigsRequest, it => describe_configs(it, self.site.security);
         }
@@ -241,6 +242,15 @@ fn describe_quorum(replica: &Replica) -> quorum::DescribeQuorumResponse {
         partitions: vec![replica.describe()],
     }];
     quorum::DescribeQuorumResponse { topics, nodes: nodes.collect(), ..Default::default() }
+}
+
+fn list_levels(replica: &Replica) -> quorum::ApiVersionsResponse {
+    let levels = replica.log.latest.features.iter().map(|(name, level)| quorum::FinalizedFeature {
+        name: name.clone(),
+        max: *level,
+        min: *level,
+    });
+    quorum::ApiVersionsResponse { finalized: levels.collect(), ..Default::default() }
 }
 
 fn describe_cluster() -> quorum::DescribeClusterResponse {

@@ -38,6 +38,9 @@ const ANNOUNCEMENT_INTERVAL: u64 = 1_000;
 /// Pause between two registrations of a controller, in milliseconds.
 const REGISTRATION_INTERVAL: u64 = 600;
 
+/// The number of records by which a broker is [ahead](super::estate::Quirks::is_ahead).
+const LOST_RECORDS: i64 = 1_000;
+
 /// Starts replica `id`, unless it runs.
 pub(super) fn start(site: &Arc<Site>, id: i32) {
     let (world, site) = (site.cluster.world(), Arc::clone(site));
@@ -269,15 +272,18 @@ impl Process {
     }
 
     async fn fetch(&self, turn: u64, line: &mut Link, from: &str) -> Option<bool> {
+        let quirks = || self.site.broker(self.id).map(|it| it.lock().quirks).unwrap_or_default();
+        while quirks().is_blind {
+            pause(BACKOFF).await;
+        }
+        let mut asked = self.look(Replica::next_fetch);
+        asked.offset += i64::from(quirks().is_ahead) * LOST_RECORDS;
         let request = FetchRequest {
             cluster_id: Some(CLUSTER_ID.to_owned()),
             replica: ReplicaState { id: self.id, epoch: -1 },
             max_wait_ms: 500,
             max_bytes: [300, 8 << 20, 300, 6_400][self.id.unsigned_abs() as usize % 4],
-            topics: vec![FetchTopic {
-                id: METADATA_TOPIC_ID,
-                partitions: vec![self.look(Replica::next_fetch)],
-            }],
+            topics: vec![FetchTopic { id: METADATA_TOPIC_ID, partitions: vec![asked] }],
             ..Default::default()
         };
         let (disk, installs) = (self.site.broker(self.id), self.site.cluster.watch().installs());

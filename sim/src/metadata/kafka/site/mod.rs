@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
+use yakt::internal::kafka::inspect::Proposed;
 use yakt::internal::raft::{LogEntry, Reply};
 use yakt::node::NodeId;
 
@@ -13,6 +14,7 @@ pub(super) use self::replicas::{Moment, pause};
 pub(super) use super::disk::BROKERS;
 use super::disk::Disk;
 use super::epochs::Epochs;
+use super::estate::Estate;
 use super::history::History;
 use super::image::Image;
 use super::judge::KafkaJudge;
@@ -20,8 +22,9 @@ pub(super) use super::kraft::host;
 use super::kraft::{self, Replica};
 use super::ledger::Ledger;
 use super::release::Release;
-use super::security::Setup;
+use super::security::{Setup, session_millis};
 use super::space::HealingJudge;
+use super::space::check_room;
 use crate::check::facts::Facts;
 use crate::check::nanos;
 use crate::cluster::Cluster;
@@ -36,7 +39,9 @@ use crate::record::exemptions::runs;
 use crate::record::{Violation, hosts};
 
 mod elections;
+mod findings;
 mod follower;
+mod members;
 mod replicas;
 mod space;
 mod stale;
@@ -67,6 +72,10 @@ pub(in crate::metadata) struct Judges {
     /// The partitions that waited for the logs of two histories, before the last command. Each has
     /// the first leader epoch after the import, unless a later event excuses a loss.
     disputed: BTreeMap<Key, Option<u32>>,
+    pub(super) full_isrs: members::FullIsrs,
+    session: Duration,
+    /// Whether the cluster had a default `min.insync.replicas` before the last command.
+    has_minimum: bool,
 }
 
 impl Judges {
@@ -80,6 +89,9 @@ impl Judges {
             history,
             imported: None,
             disputed: BTreeMap::new(),
+            full_isrs: members::FullIsrs::default(),
+            session: Duration::from_millis(session_millis(actors).into()),
+            has_minimum: false,
             disks: Arc::default(),
             has_history: false,
             healing: HealingJudge::default(),
@@ -141,19 +153,31 @@ impl BrokerJudge for Judges {
                 .filter(|id| self.history.has_seal(*id))
                 .for_each(|id| self.stale.release(id));
         }
-        if let Some((last, _)) =
-            oracle.newest().filter(|(it, _)| it.index == index && it.answer.is_ok())
-        {
-            self.healing.applied(self.answers.model(), &last.command.content, &self.disks)?;
+        if let Some((last, _)) = oracle.newest().filter(|(it, _)| it.index == index) {
+            check_room(&last.command.content, &self.disks)?;
+            if last.answer.is_ok() {
+                self.healing.applied(self.answers.model(), &last.command.content, &self.disks)?;
+            }
         }
+        let last =
+            oracle.newest().map(|(it, _)| it).filter(|it| it.index == index && it.answer.is_ok());
+        let command = last.map_or(&Proposed::Tick, |it| &it.command.content);
+        self.ledger.keeps_full_isrs = self.answers.model().keeps_findings();
+        self.ledger.is_automatic = elections::is_automatic(command);
         if is_own {
             self.ledger.applied(image, end);
         } else if end > self.ledger.end {
             self.ledger.inherited(image, end);
         }
-        oracle
-            .newest()
-            .map_or(Ok(()), |(last, _)| self.check_elections(&last.command.content, state))
+        self.check_elections(command, state)?;
+        self.check_findings(command)?;
+        if let Some(image) = self.answers.image().filter(|_| end != before) {
+            // The stamps of Kafka's records are those of their arrival.
+            let session =
+                if is_own && self.ledger.keeps_full_isrs { self.session } else { Duration::ZERO };
+            self.full_isrs.follow(image, &self.disks, state.last_stamp(), session);
+        }
+        Ok(())
     }
 
     fn finish(&self, _: &Oracle, exchanges: &[Exchange], _: &Facts) -> Result<usize, Violation> {
@@ -196,7 +220,15 @@ impl Site {
         let release =
             if setup.controllers.is_empty() { Release::of_brokers() } else { setup.release };
 
-        let disks = (1..=BROKERS).map(|id| Mutex::new(Disk::new(id, release))).collect();
+        let disks = (1..=BROKERS)
+            .map(|id| {
+                Mutex::new(Disk::new(
+                    id,
+                    release,
+                    Estate::of_run(id, !setup.controllers.is_empty()),
+                ))
+            })
+            .collect();
         with_judge(&cluster, |it: &mut Judges| {
             (it.has_history, it.disks) = (runs(ONE_LOG), Arc::clone(&disks));
         });

@@ -4,17 +4,21 @@
 //! 2. The leading side takes a change. The brokers are active, and they and the nodes show it.
 //! 3. A handback and a takeover succeed, and fence no broker. Check 2 holds after each.
 //! 4. The shadow between them refuses a change, and sends only reads.
-//! 5. In some runs, a firewall keeps a broker from the nodes. They hand back, and it is not fenced.
+//! 5. In some runs, a firewall keeps a broker from the nodes. They refuse to take it for stopped, and
+//!    hand back. It is not fenced.
 //! 6. In some runs, a node with a wrong address is named, and gets the lead. No broker is fenced.
 //! 7. Every running signpost is proven, and the health names no lack of contact.
+//! 8. In some runs, a handback is refused while it would be unsafe: a signpost has the log of another
+//!    quorum, or a voter without the seal runs behind a firewall.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use yakt::metadata::Uuid;
 
 use super::super::disk::below;
-use super::super::kraft::now;
+use super::super::kraft::{Replica, Role, directory, now};
 use super::super::plan::Fault;
 use super::super::site::{BROKERS, pause};
 use super::super::tools::PUPPETS;
@@ -92,7 +96,7 @@ impl End {
         // A handback under way may need the buried controller.
         if !self.keeps_faults && self.driver.mend_all().is_some() {
             // Without it, no majority may cover a further seal. The next attempt repeats a failure.
-            drop(self.operator.restart_unproven().await);
+            drop(self.operator.restart_unproven(&self.driver.crew).await);
         }
         pause(ATTEMPT_INTERVAL).await;
         Ok(())
@@ -146,6 +150,82 @@ impl End {
             eventually!(self, "the signposts are proven", self.check_signposts().await);
         }
         site.history(|it| it.is_calm = false);
+        // The other voters must be a majority.
+        match (trial, &site.history(|it| it.committed_voters())[..]) {
+            (Some(2), voters @ [_, _, _, ..]) => self.check_formatted_voter(voters).await,
+            (Some(3), voters @ [_, _, _, ..]) => self.check_hidden_voter(voters).await,
+            _ => Ok(()),
+        }
+    }
+
+    /// Asks for a handback to `voters` until its refusal contains `reason`, or `is_unsafe` ends.
+    async fn refuse_handback(
+        &mut self,
+        voters: &[i32],
+        reason: &str,
+        is_unsafe: impl Fn() -> bool,
+    ) -> Result<(), Violation> {
+        eventually!(
+            self,
+            "a handback names its obstacle",
+            match self.operator.leave("leading", voters).await {
+                Ok(()) if is_unsafe() => {
+                    return Err(Violation::safety(format!("handback: it ignores {reason:?}")));
+                }
+                Err(refusal) if is_unsafe() && !refusal.contains(reason) => Err(refusal),
+                _ => Ok(()),
+            }
+        );
+        Ok(())
+    }
+
+    async fn check_formatted_voter(&mut self, voters: &[i32]) -> Result<(), Violation> {
+        let (site, id) = (Arc::clone(&self.driver.crew.site), voters[0]);
+        let new = [directory(id), Uuid::max()][below(2)];
+        site.kill(id);
+        site.step(id, |it| it.format_standalone(new));
+        eventually!(self, "a formatted signpost is named", self.count_foreign(1).await);
+        let is_foreign = || site.replica(id, |it| it.is_foreign);
+        self.refuse_handback(voters, "never had", is_foreign).await?;
+        site.kill(id);
+        site.step(id, Replica::empty_folder);
+        eventually!(self, "an emptied signpost is accepted", self.count_foreign(0).await);
+        self.round_trip().await
+    }
+
+    async fn count_foreign(&mut self, count: usize) -> Result<(), String> {
+        let named = self.operator.problems("foreign_log").await?;
+        if named.len() == count { Ok(()) } else { Err(format!("the health has {named:?}")) }
+    }
+
+    async fn check_hidden_voter(&mut self, voters: &[i32]) -> Result<(), Violation> {
+        let site = Arc::clone(&self.driver.crew.site);
+        self.switch("leading", "shadow").await?;
+        self.check_service().await?;
+        let mut others = voters.to_vec();
+        others.sort_by_key(|id| site.replica(*id, |it| it.role == Role::Leader));
+        let id = others.remove(0);
+        self.keeps_faults = true;
+        self.driver.crew.begin(id, Fault::Refused);
+        self.driver.crew.begin(id, Fault::Refusing);
+        eventually!(self, "a switch begins", self.operator.leave("shadow", &[]).await);
+        if eventually!(self, "a switch ends", self.operator.outcome().await) == "leading" {
+            let may_stand = || !site.history(|it| it.has_seal(id));
+            self.refuse_handback(&others, &format!("--stopped {id}"), may_stand).await?;
+        }
+        self.keeps_faults = false;
+        self.driver.mend_all();
+        if eventually!(self, "a switch ends", self.operator.outcome().await) == "shadow" {
+            self.switch("shadow", "leading").await?;
+        }
+        self.check_service().await
+    }
+
+    async fn round_trip(&mut self) -> Result<(), Violation> {
+        for (from, to) in [("leading", "shadow"), ("shadow", "leading")] {
+            self.switch(from, to).await?;
+            self.check_service().await?;
+        }
         Ok(())
     }
 
@@ -158,6 +238,8 @@ impl End {
             "the nodes hand back for a broker behind a firewall",
             match self.operator.status().await {
                 Ok(("shadow", status)) if awaited_brokers(&status) == [2] => Ok(()),
+                // The operator takes it for dead. The judge of the sessions sees a fencing.
+                Ok(("leading", _)) => Err(format!("{:?}", self.operator.confirm(&[2]).await)),
                 other => Err(format!("{other:?}")),
             }
         );
@@ -198,7 +280,9 @@ impl End {
                 return Err(format!("controller {id} is not sealed in {status}"));
             }
         }
-        for kind in ["idle_signpost", "silent_signpost", "unproven_seal", "wrong_address"] {
+        for kind in
+            ["foreign_log", "idle_signpost", "silent_signpost", "unproven_seal", "wrong_address"]
+        {
             self.operator.problems(kind).await?.pop().map_or(Ok(()), Err)?;
         }
         Ok(())

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::super::crew::Crew;
 use super::super::disk::below;
 use super::super::kraft::{directory, endpoint, host, now};
+use super::super::plan::Fault;
 use super::super::site::{BROKERS, Site, pause};
 use super::export;
 use super::plan::Action;
@@ -95,6 +97,10 @@ impl Operator {
         if ids.is_empty() {
             return Ok(());
         }
+        self.confirm(&ids).await
+    }
+
+    pub(super) async fn confirm(&mut self, ids: &[i32]) -> Result<(), String> {
         self.send(&Request::post("/confirm_stopped", json!({ "ids": ids }))).await.map(drop)
     }
 
@@ -107,17 +113,18 @@ impl Operator {
     }
 
     /// Follows the advice of the health about the voters that are held back.
-    pub(super) async fn restart_unproven(&mut self) -> Result<(), String> {
-        for message in self.problems("unproven_seal").await? {
-            let named = self
-                .site
-                .setup
-                .controllers
-                .clone()
-                .filter(|id| message.contains(&format!("--stopped {id}`")));
-            named.for_each(|id| self.site.kill(id));
+    pub(super) async fn restart_unproven(&mut self, crew: &Crew) -> Result<(), String> {
+        let advice = self.problems("unproven_seal").await?.concat();
+        let mut named: Vec<_> = self.site.setup.controllers.clone().collect();
+        named.retain(|id| advice.contains(&format!("--stopped {id}`")));
+        for id in &named {
+            crew.begin(*id, Fault::Kill);
         }
-        self.confirm_stopped().await
+        let confirmed = self.confirm_stopped().await;
+        for id in named {
+            crew.mend(id, Some(Fault::Kill));
+        }
+        confirmed
     }
 
     /// Like [`phase`](Self::phase). A takeover is under way until all brokers have arrived.
@@ -125,9 +132,10 @@ impl Operator {
         let (phase, status) = self.status().await?;
         // The tools register further brokers, which end with the faults.
         let absent = status["absentBrokers"].as_array().into_iter().flatten();
-        let ended: Vec<_> = absent.filter(|id| id.as_i64() > Some(BROKERS.into())).collect();
+        let absent = absent.filter_map(|id| id.as_i64()?.try_into().ok());
+        let ended: Vec<i32> = absent.filter(|id| *id > BROKERS).collect();
         if !ended.is_empty() {
-            self.send(&Request::post("/confirm_stopped", json!({ "ids": ended }))).await?;
+            self.confirm(&ended).await?;
         }
         if status["absentBrokers"] == json!([]) {
             Ok(phase)

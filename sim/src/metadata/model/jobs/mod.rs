@@ -5,6 +5,7 @@
 //! | `moves` | the begin and the end of a job's moves |
 //! | `throttles` | the configs that slow them down |
 //! | `healing` | the jobs that the leader starts by itself |
+//! | `manual` | the moves that belong to no job |
 //! | `promises` | the guarantees that these rules must give |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,7 @@ use super::partitions::Partition;
 use super::{Answer, Model, RETENTION};
 
 pub(crate) mod healing;
+mod manual;
 mod moves;
 mod promises;
 mod throttles;
@@ -44,6 +46,8 @@ pub(crate) struct Jobs {
     pub(crate) cordons: BTreeSet<u32>,
     throttles: Throttles,
     pub(crate) healing: Healing,
+    /// The new replicas of forced moves.
+    forced: BTreeSet<(Key, u32)>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -151,8 +155,17 @@ impl Job {
 impl Model {
     /// Brokers must know a throttle before its move, so the partitions are written last.
     pub(super) fn change_jobs(&mut self, change: &JobChange) -> Answer {
+        match change {
+            JobChange::CancelMove { topic, partition_id, broker, .. } => {
+                return self.cancel_move(*topic, *partition_id, broker.get());
+            }
+            JobChange::ForceMove(change) => return self.force_move(change),
+            JobChange::RefuseMove { .. } => return Err("invalid_assignment"),
+            _ => {}
+        }
         let (before, mut rows) = (self.jobs.clone(), Rows::new());
         self.count_ended_moves();
+        self.forget_forced_copies();
         self.decide_for_jobs(change, &before, &mut rows).inspect_err(|_| self.jobs = before)?;
         self.write_throttles();
         // The minimum for eligible replicas depends on partition 0 as it was before the command.
@@ -166,6 +179,7 @@ impl Model {
     fn decide_for_jobs(&mut self, change: &JobChange, before: &Jobs, rows: &mut Rows) -> Accepted {
         match change {
             JobChange::Start { goal, pace, cordon } => {
+                require(!self.has_witness())?;
                 let id = self.job_for(goal)?;
                 let drained = self.job(id)?.drained();
                 self.jobs.cordons.extend(drained.iter().filter(|_| *cordon));
@@ -190,6 +204,9 @@ impl Model {
             }
             JobChange::Settle => self.complete_held_moves(rows),
             JobChange::Heal(change) => self.heal(change, rows)?,
+            JobChange::CancelMove { .. }
+            | JobChange::ForceMove(_)
+            | JobChange::RefuseMove { .. } => {}
         }
         Ok(())
     }
@@ -317,7 +334,7 @@ impl Model {
 
     /// Kafka's controllers know neither jobs nor their cordons.
     pub(super) fn give_up_jobs(&mut self) {
-        (self.jobs.cordons, self.promises) = Default::default();
+        (self.jobs.cordons, self.jobs.forced, self.promises) = Default::default();
         for job in self.jobs.all.values_mut() {
             (job.moves, job.outlook.is_blocked) = Default::default();
             if !job.has_ended() {

@@ -149,7 +149,11 @@ impl Model {
 
     fn is_move_target(&self, id: u32, jobs: &Jobs) -> bool {
         let is_drained = jobs.all.values().any(|it| it.runs() && it.drained().contains(&id));
-        self.is_electable(id) && !self.is_awaited(id) && self.takes_replicas(id) && !is_drained
+        self.is_electable(id)
+            && !self.is_awaited(id)
+            && !self.lags(id)
+            && self.takes_replicas(id)
+            && !is_drained
     }
 
     /// Begins or redirects a move of job `id`. A drain counts if it ran `before` the command.

@@ -12,7 +12,7 @@ use yakt::metadata::ConfigResource;
 
 use super::super::partitions::Partition;
 use super::super::settings::items;
-use super::super::{Model, change_in, job_change_in};
+use super::super::{Model, change_in};
 use super::throttles::{LISTS, RATES, of_broker};
 use super::{Job, Key};
 
@@ -42,6 +42,12 @@ fn throttles(model: &Model) -> BTreeSet<Setting> {
         all.map(|item| (it.resource.clone(), it.name.clone(), item.to_owned()))
     });
     settings.collect()
+}
+
+/// The command of a job in `content`. A manual move is none.
+fn job_change_in(content: &Proposed) -> Option<&JobChange> {
+    let change = super::super::job_change_in(content);
+    change.filter(|it| !matches!(it, JobChange::CancelMove { .. } | JobChange::ForceMove(_)))
 }
 
 fn find(model: &Model, key: Key) -> Option<&Partition> {
@@ -107,6 +113,13 @@ impl Promises {
         let mut added = new.replicas.iter().filter(|id| !old.replicas.contains(id));
         let is_open = added.all(|id| !before.jobs.cordons.contains(id));
         ensure(is_open, "a cordoned broker gets a replica")?;
+        if let Some(JobChange::CancelMove { .. }) = super::super::job_change_in(content) {
+            let origin = old.origin();
+            let mut needed = origin.iter().chain(&old.isr).chain(&old.elr);
+            let is_whole = needed.all(|id| new.replicas.contains(id));
+            let is_led = old.leader.is_some() && new.leader == old.leader;
+            ensure(is_whole && is_led, "the cancel of a move drops a replica that may be needed")?;
+        }
         let by_job = job_change_in(content);
         if let Some(change) = by_job {
             let is_clean = new.leader.is_some() && new.isr.iter().all(|id| old.isr.contains(id));

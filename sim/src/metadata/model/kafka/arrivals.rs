@@ -60,6 +60,7 @@ impl Model {
                 change,
                 K::Job(JobChange::Start { .. })
                     | K::UpdateFeatures(_)
+                    | K::TurnOnEligible
                     | K::Repair(_)
                     | K::InstallLeaders(_)
             ),

@@ -310,7 +310,9 @@ impl Model {
     pub(crate) fn unify_isr_min(&mut self) {
         let first = self.records;
         if self.value(&DEFAULTS, ISR_MIN).is_none() {
-            self.set_config(&DEFAULTS, ISR_MIN.to_owned(), Some("1".to_owned()));
+            let known = self.live_ids().filter(|_| self.version >= 5).map(|id| self.minimum_of(id));
+            let highest = known.max().unwrap_or(1);
+            self.set_config(&DEFAULTS, ISR_MIN.to_owned(), Some(highest.to_string()));
         }
         for it in self.configs.clone() {
             if matches!(it.resource, ConfigResource::Broker(Some(_)))

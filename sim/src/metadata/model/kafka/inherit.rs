@@ -11,8 +11,8 @@ use yakt::internal::kafka::inspect::{self, Proposed};
 use yakt::internal::kafka::protocol::batch::Batch;
 use yakt::internal::kafka::protocol::records::{LogRecord, PartitionRecord};
 use yakt::internal::metadata::{
-    Audience, KafkaChange as K, RegisterBroker, ResourceName, Session, SnapshotKind, State, Switch,
-    Unrecorded,
+    Audience, Finding, KafkaChange as K, RegisterBroker, ResourceName, Session, SnapshotKind,
+    State, Switch, Unrecorded,
 };
 
 use super::super::features::Feature;
@@ -66,7 +66,13 @@ impl Model {
             Some(it) if it.is_passive && !it.is_frozen => {
                 &["lagging_shadow", "silent_signpost", "unfinished_switch", "wrong_address"]
             }
-            Some(_) => &["idle_signpost", "silent_signpost", "unproven_seal", "wrong_address"],
+            Some(_) => &[
+                "foreign_log",
+                "idle_signpost",
+                "silent_signpost",
+                "unproven_seal",
+                "wrong_address",
+            ],
             None if self.compares_logs() => &["wrong_address"],
             None => &[],
         }
@@ -85,6 +91,8 @@ impl Model {
                     | K::NoteSnapshot(_)
                     | K::NoteUnreached(_)
                     | K::RaiseEpoch
+                    | K::NoteBroker(_, Finding::Called { .. })
+                    | K::SetElectionRule(_)
                     | K::AlterGuardRails(_)
             )
         );

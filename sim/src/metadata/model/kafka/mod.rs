@@ -96,11 +96,20 @@ impl Model {
         let outdated = live().filter(|it| kafka.outdated.contains(&it.uuid));
         let is_range = |it| matches!(it, LogRecord::Acl(it) if it.host.contains('/'));
         let is_ignored = !self.has_level(32) && kafka.security.records().any(is_range);
+        let each = |has: &dyn Fn(u32) -> bool, kind| {
+            vec![kind; self.live_ids().filter(|id| has(*id)).count()]
+        };
+        let waits = self.keeps_findings() && self.partitions.iter().any(|it| self.waits(it));
         (awaited.map(|_| "awaited_broker"))
             .chain(self.rescue.witnesses.first().map(|_| "disputed_partitions"))
-            .chain(live().filter(|it| self.has_diverged(it.id)).map(|_| "diverged_broker"))
+            .chain(each(&|id| self.has_diverged(id) && !self.is_witness(id), "diverged_broker"))
             .chain(is_ignored.then_some("ignored_acl"))
+            .chain(each(&|id| self.lags(id), "lagging_broker"))
+            .chain(each(&|id| self.is_witness(id), "lost_records"))
             .chain(outdated.map(|_| "outdated_broker"))
+            .chain(self.has_overridden_file().then_some("overridden_minimum"))
+            .chain(each(&|id| self.has_safe_rule() && self.is_unreadable(id), "unreadable_broker"))
+            .chain(waits.then_some("waiting_partitions"))
             .chain(self.is_frozen().then_some("frozen"))
             .chain(self.unheard_brokers().into_iter().map(|_| "absent_broker"))
             .chain(blocked)
@@ -152,6 +161,13 @@ impl Model {
             _ if self.kafka.is_none() => Err("kafka_mode_off"),
             K::NoteDivergence(broker, fetch) => self.note_divergence(*broker, *fetch),
             K::NoteUnreached(_) => Ok(None),
+            K::NoteBroker(broker, finding) => self.note_broker(*broker, finding),
+            K::TurnOnEligible => self.turn_on_eligible(),
+            K::SetElectionRule(rule) => {
+                self.findings.rule = *rule;
+                Ok(None)
+            }
+            K::DismissBroker(id) => self.dismiss(*id),
             K::RaiseEpoch => {
                 self.mode().epoch_base = RAISED_BASE_MIN.max(self.mode().epoch_base + 1);
                 Ok(None)
@@ -234,17 +250,23 @@ impl Model {
         self.records = self.records.max(self.now);
         self.kafka = Some(Kafka { cluster_id, first_offset: self.records, ..Kafka::default() });
         self.write_hidden(NO_OP);
+        let defers = self.version >= 5 && level.is_none_or(|it| first_level(ELR, it) > 0);
+        self.findings.wants_eligible = defers;
         let Some(level) = level else {
             for feature in FEATURES {
-                self.set_level(feature.name, self.feature_level(feature.name));
+                let is_deferred = defers && feature.name == ELR;
+                self.set_level(
+                    feature.name,
+                    if is_deferred { 0 } else { self.feature_level(feature.name) },
+                );
             }
             return Ok(None);
         };
-        if first_level(ELR, level) > 0 {
+        if first_level(ELR, level) > 0 && !defers {
             self.unify_isr_min();
         }
         for (name, ..) in self.known_features().into_iter().filter(|it| it.0 != KRAFT) {
-            self.set_level(name, first_level(name, level));
+            self.set_level(name, if defers && name == ELR { 0 } else { first_level(name, level) });
         }
         Ok(None)
     }

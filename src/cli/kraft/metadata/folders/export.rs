@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use super::sources::{Sources, has_acls};
+use super::sources::{Lost, Sources, has_acls};
 use super::target::Target;
 use crate::cli::kraft::kafka;
 use crate::cli::kraft::metadata::{Common, jobs};
@@ -22,6 +22,7 @@ use crate::remote::Remote;
 /// so start the controllers soon. `yakt kafka thaw` lifts the freeze of an unused export.
 #[derive(clap::Args)]
 #[group(id = "export")]
+#[command(mut_arg("lost", |it| it.requires("from")))]
 pub(crate) struct Args {
     /// The directory in which each controller gets its log directory, DIR/ID
     dir: PathBuf,
@@ -41,6 +42,8 @@ pub(crate) struct Args {
     /// of stopped nodes, or backups
     #[arg(long, value_name = "DIR|FILE", num_args = 1..)]
     from: Vec<PathBuf>,
+    #[command(flatten)]
+    lost: Lost,
     /// The Kafka cluster id, for folders without their meta.properties
     #[arg(long, value_name = "ID", requires = "from", allow_hyphen_values = true, value_parser = kafka::cluster_id)]
     cluster_id: Option<String>,
@@ -72,11 +75,19 @@ impl Args {
         let export = self.plan(&before)?;
         target.check(&export.of_frozen(&before).unwrap_or_default())?;
         Client::of(node).validating_only().freeze_kafka(&export.request()).await?;
-        for risk in export.risks(&before) {
-            print::notice(format!("{risk}\n"));
+        let is_second = export.replaces_another(&before);
+        if is_second {
+            print::notice("This replaces an earlier export, which would be a second quorum.\n");
         }
         if !common.dry_run {
-            common.confirm("Freeze the cluster, so that it refuses all changes, and export it?")?;
+            if is_second {
+                // No check sees a stopped controller.
+                common.confirm_loss("Is the earlier export unused and deleted?")?;
+            } else {
+                common.confirm(
+                    "Freeze the cluster, so that it refuses all changes, and export it?",
+                )?;
+            }
             target.prepare()?;
             let finish = async {
                 remote.client().freeze_kafka(&export.request()).await?;
@@ -104,9 +115,8 @@ impl Args {
             Sources::read(&self.from, self.cluster_id.as_deref(), None, &self.dir).await?;
         let (rescue, state) = sources.choose(common, false)?;
         let export = self.plan(state)?;
-        print::notice(
-            "A broker with newer metadata will delete the topics that the export lacks.\n",
-        );
+        let harm = "deletes the topics that the export lacks";
+        sources.check_complete(rescue.newest, &self.lost, harm)?;
         if !common.dry_run {
             common.confirm(format_args!("Export {}?", sources.name(rescue.newest)))?;
             target.write(&export.of_rescue(&rescue))?;

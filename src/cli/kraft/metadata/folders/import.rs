@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use super::sources::{Sources, has_acls};
+use super::sources::{Lost, Sources, has_acls};
 use crate::cli::kraft::metadata::Common;
 use crate::cli::kraft::{folder, kafka};
 use crate::cli::recovery::{about, explain};
@@ -42,6 +42,8 @@ pub(crate) struct Args {
     #[arg(long)]
     again: bool,
     #[command(flatten)]
+    lost: Lost,
+    #[command(flatten)]
     tokens: crate::cli::recovery::TokenFlags,
 }
 
@@ -49,11 +51,13 @@ pub(in crate::cli::kraft::metadata) async fn run(
     common: &Common,
     args: Args,
 ) -> Result<(), Failure> {
-    let Args { sources, id, data, cluster_id, session_timeout, again, tokens } = args;
+    let Args { sources, id, data, cluster_id, session_timeout, again, lost, tokens } = args;
     let data = data.unwrap_or_else(|| PathBuf::from(format!("yakt-data/node-{id}")));
     check_free(&data).await?;
     let sources = Sources::read(&sources, cluster_id.as_deref(), session_timeout, &data).await?;
     let (rescue, state) = sources.choose(common, again)?;
+    let harm = "goes on leading beside the new leaders, and only one side keeps its messages";
+    sources.check_complete(rescue.newest, &lost, harm)?;
     let newest = sources.name(rescue.newest);
     let backup = rescue.backup().map_err(|why| format!("{newest}: {why}"))?;
     let backup = if tokens.keep_tokens { backup.keeping_tokens() } else { backup };

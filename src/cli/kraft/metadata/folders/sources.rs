@@ -5,16 +5,24 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::cli::kraft::metadata::{Common, ids};
+use crate::cli::kraft::metadata::{Common, ids, migration};
 use crate::cli::kraft::{counted, folder};
 use crate::cli::recovery::{about, date, read_backup, read_survivor};
 use crate::cli::{Failure, print, table};
 use crate::kraft::kafka::KafkaOptions;
 use crate::kraft::kafka::folder::{META_PROPERTIES, Rescue, Source};
 use crate::kraft::metadata::{
-    BrokerId, ConfigResource, ConfigValue, SecurityRecord, SessionTimeout, State,
+    BrokerId, ConfigResource, ConfigValue, SecurityRecord, SessionTimeout, State, named,
 };
 use crate::quote::quoted;
+
+#[derive(clap::Args)]
+#[group(skip)]
+pub(super) struct Lost {
+    /// The brokers whose copies of the metadata no longer exist. All other copies must be given
+    #[arg(long, value_name = "ID,…", value_delimiter = ',', value_parser = migration::id)]
+    pub(super) lost: Vec<BrokerId>,
+}
 
 /// Verified copies of one cluster's metadata.
 pub(super) struct Sources<'a> {
@@ -159,13 +167,6 @@ impl<'a> Sources<'a> {
                 it.name, it.resource
             )
         }));
-        let unseen = self.unseen_brokers(newest);
-        if !unseen.is_empty() {
-            lines.push(format!(
-                "These brokers may have newer metadata, because their folders are not given: {}.",
-                ids(&unseen)
-            ));
-        }
         lines.push(
             "Changes that no source has are lost. Offsets, epochs and producer ids skip ahead."
                 .to_owned(),
@@ -211,12 +212,34 @@ impl<'a> Sources<'a> {
                 ids(&followers)
             )
         }));
-        let unseen = self.unseen_brokers(newest);
-        lines.extend(
-            (!unseen.is_empty())
-                .then(|| format!("The folders of these brokers are not given: {}.", ids(&unseen))),
-        );
         lines
+    }
+
+    /// Demands the copy of each broker that is not lost. `harm` is what one with newer metadata does.
+    pub(super) fn check_complete(
+        &self,
+        newest: usize,
+        Lost { lost }: &Lost,
+        harm: &str,
+    ) -> Result<(), Failure> {
+        let unseen = self.unseen_brokers(newest);
+        if let Some(id) = lost.iter().find(|id| !unseen.contains(id)) {
+            return Err(
+                format!("--lost: {id} is no registered broker, or its copy is given").into()
+            );
+        }
+        let lacking: Vec<_> = unseen.iter().filter(|id| !lost.contains(id)).collect();
+        if lacking.is_empty() {
+            return Ok(());
+        }
+        Err(format!(
+            "the sources lack the copy of {}, which may be the newest. Such a broker {harm}. \
+             Nothing was changed. Give each copy with its {META_PROPERTIES}. If the copies no \
+             longer exist, add --lost {}",
+            named("broker", lacking),
+            ids(&unseen)
+        )
+        .into())
     }
 
     fn unseen_brokers(&self, newest: usize) -> Vec<BrokerId> {

@@ -82,7 +82,7 @@ impl Notices {
     }
 }
 
-fn id(text: &str) -> Result<BrokerId, &'static str> {
+pub(super) fn id(text: &str) -> Result<BrokerId, &'static str> {
     let id = text.trim().parse::<u32>().ok().and_then(|id| id.try_into().ok());
     id.ok_or("expected the node.id of a controller or a broker")
 }
@@ -160,13 +160,15 @@ impl Command {
         }
     }
 
-    /// Sends the request until a leader has judged it.
+    /// Sends the request until a leader has judged it. A trial only runs the checks.
     async fn send(
         &self,
         common: &Common,
         client: &Client<TokioEnv>,
+        is_trial: bool,
         deadline: Instant,
     ) -> Result<KafkaMigration, Failure> {
+        let client = &if is_trial { client.clone().validating_only() } else { client.clone() };
         loop {
             match self.request(client).await {
                 Ok(now) => return Ok(now),
@@ -175,9 +177,9 @@ impl Command {
                     return Err(format!("{error}; see `yakt kafka status`").into());
                 }
                 Err(ClientError::Refused { code, detail, .. }) if code == "harms_kafka" => {
-                    // A dry run stores no confirmation, so the leader still asks for it.
+                    // A trial stores no confirmation, so the leader still asks for it.
                     let is_confirmed = |line: &str| {
-                        common.dry_run
+                        is_trial
                             && self
                                 .stopped()
                                 .iter()
@@ -266,28 +268,25 @@ pub(super) async fn run(common: &Common, command: Command) -> Result<(), Failure
             &client.clone().with_stale_reads().jobs().await?.cordoned_brokers,
         );
     }
-    if common.asks() && !common.dry_run {
-        // The checks before the question depend on it.
-        command.confirm_stopped(&client).await?;
-    }
     let mut warnings = Notices::default();
     // A takeover can lose messages, and no check of a thaw sees a stopped controller.
     let is_risky = matches!(command, Command::Thaw(_) | Command::Takeover { .. });
-    if common.dry_run || common.asks() || (is_risky && !common.yes) {
-        let now =
-            command.send(common, &client.clone().validating_only(), command.deadline()).await?;
+    let needs_consent = common.asks() || (is_risky && !common.yes);
+    // The nodes store a confirmation before they check the step, and nothing undoes it.
+    if common.dry_run || needs_consent || !command.stopped().is_empty() {
+        let now = command.send(common, &client, true, command.deadline()).await?;
         warnings.show("warning", &now.warnings);
         match command.question(&now) {
             _ if common.dry_run => {
                 return common
                     .print_change(&now, format_args!("{}\nall checks passed", summary(&now)));
             }
-            Some(question) => common.confirm_loss(question)?,
-            None => {}
+            Some(question) if needs_consent => common.confirm_loss(question)?,
+            _ => {}
         }
     }
     let deadline = command.deadline();
-    let now = command.send(common, &client, deadline).await?;
+    let now = command.send(common, &client, false, deadline).await?;
     warnings.show("warning", &now.warnings);
     let now = command.watch(&client, now, deadline).await?;
     if let Command::Retire { controllers, .. } = &command {

@@ -3,7 +3,7 @@
 //! Nothing undoes a handback. So each voter must be seen to work: it fetches, and its address
 //! answers. A combined node that became a mere broker still fetches, and is still registered.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join;
 
@@ -12,12 +12,14 @@ use super::findings::{ASK_LIMIT, CURRENT, Findings, is_recent};
 use crate::env::{Env, rt};
 use crate::kraft::kafka::front::{Front, each};
 use crate::kraft::kafka::migration::calls::Peer;
+use crate::kraft::kafka::migration::folder::check_returned;
 use crate::kraft::kafka::number::int;
 use crate::kraft::kafka::observers::wall_clock_ms;
 use crate::kraft::kafka::sight::inquiry::{Process, Role};
 use crate::kraft::metadata::{
     BrokerId, KRAFT_VERSION, KafkaMode, KafkaVoter, RegisteredController, State, named,
 };
+use crate::kraft::service::preflight::foreign_log;
 
 const OR_CHOOSE: &str = "or choose other voters with --controllers";
 
@@ -38,12 +40,13 @@ impl<E: Env> Front<E> {
         }
         let ids = ids.union(&required).copied().collect();
         let mut voters = Vec::new();
-        let trying =
-            each(ids, |id: BrokerId| async move { (id, self.next_voter(kafka, id).await) });
-        let (tried, deaf) = join(trying, self.possibly_deaf(state, |_| true)).await;
+        let tried =
+            each(ids, |id: BrokerId| async move { (id, self.next_voter(state, kafka, id).await) })
+                .await;
+        found.lasting(Cluster, check_returned(state).err());
         // Kafka's leader would give a deaf voter every record. The former voters could then elect it, beside
         // the leader of the new ones.
-        for id in deaf {
+        for id in self.possibly_deaf(state, |_| true) {
             found.passing(Controller(id), format!(
                 "it may run without having read the seal; let it reach the nodes, or end its process \
                  and add --stopped {id}"));
@@ -87,7 +90,7 @@ impl<E: Env> Front<E> {
     }
 
     /// The `chosen` former voters that lack a proof of the seal, and may run.
-    pub(super) async fn possibly_deaf(
+    pub(super) fn possibly_deaf(
         &self,
         state: &State,
         chosen: impl Fn(BrokerId) -> bool,
@@ -97,12 +100,7 @@ impl<E: Env> Front<E> {
         let mut voters =
             own.map(|it| [&it.voters[..], &it.takeover.retired].concat()).unwrap_or_default();
         voters.retain(|it| unproven.contains(&it.id) && chosen(it.id));
-        let asking =
-            each(
-                voters,
-                |it: KafkaVoter| async move { (!self.is_dead(&it).await).then_some(it.id) },
-            );
-        asking.await.into_iter().flatten().collect()
+        voters.iter().filter(|it| !self.is_taken(&it.addr())).map(|it| it.id).collect()
     }
 
     /// A stopped voter may have uncommitted records. When it returns, Kafka's leader cuts them off, which makes
@@ -116,7 +114,12 @@ impl<E: Env> Front<E> {
          before it starts again, or it can take itself for a voter", named("controller", stopped)))
     }
 
-    async fn next_voter(&self, kafka: &KafkaMode, id: BrokerId) -> Result<KafkaVoter, String> {
+    async fn next_voter(
+        &self,
+        state: &State,
+        kafka: &KafkaMode,
+        id: BrokerId,
+    ) -> Result<KafkaVoter, String> {
         let now_ms = wall_clock_ms(self.service.node().env());
         let replica = self
             .observers
@@ -161,15 +164,34 @@ impl<E: Env> Front<E> {
                 role: Role::Controller,
             };
             let mut peer = Peer::new(self, voter.addr());
-            let rights = rt::timeout::<E, _>(ASK_LIMIT, peer.check_rights());
-            let (settings, rights) = join(self.settings_of(&process, ASK_LIMIT), rights).await;
+            let levels = rt::timeout::<E, _>(ASK_LIMIT, async {
+                peer.check_rights().await?;
+                peer.levels().await
+            });
+            let (settings, levels) = join(self.settings_of(&process, ASK_LIMIT), levels).await;
             settings.map_err(|why| format!("{why}; check its listeners"))?;
-            rights.ok_or("no answer to a fetch; wait")?.map(|()| voter)
+            let signs = differences(state, &voter, &levels.ok_or("no answer to a fetch; wait")??);
+            if signs.is_empty() { Ok(voter) } else { Err(foreign_log(&signs.join("; "))) }
         });
         let unknown =
             || format!("no registration with the listener {name}; restart such a controller");
         tried.await.into_iter().reduce(Result::or).ok_or_else(unknown)?
     }
+}
+
+/// The signs that `voter`, which has these `levels`, was [formatted](super::super::formatted) again.
+fn differences(state: &State, voter: &KafkaVoter, levels: &BTreeMap<String, i16>) -> Vec<String> {
+    let mut stored = state.kafka().into_iter().flat_map(|it| &it.succession.voters);
+    let is_replaced = stored
+        .any(|it| it.id == voter.id && !it.directory.is_nil() && it.directory != voter.directory);
+    let features = state.features().map(|it| (it.fields.name.as_str(), it.fields.feature_level));
+    let differing = features.filter(|it| it.0 != KRAFT_VERSION).filter_map(|(name, own)| {
+        let theirs = levels.get(name).copied().unwrap_or(0);
+        (i32::from(theirs) != i32::from(own))
+            .then(|| format!("{name} is at level {theirs}, not {own}"))
+    });
+    let directory = "its directory id differs, or it has led a quorum of its own";
+    is_replaced.then(|| directory.to_owned()).into_iter().chain(differing).collect()
 }
 
 /// Names the levels that `controller` does not support.

@@ -5,7 +5,7 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `takeover`, `handback`, `rivals`, `signposts` | the checks of each step |
+//! | `takeover`, `handback`, `rivals`, `signposts`, `stopped` | the checks of each step |
 //! | `inquiry` | reads the settings of Kafka's processes, and adopts them |
 //! | `profile` | compares them with the options of a node |
 //! | `findings` | collects the obstacles |
@@ -32,6 +32,7 @@ mod inquiry;
 mod profile;
 mod rivals;
 mod signposts;
+mod stopped;
 mod takeover;
 
 /// Pause between two looks at a node that starts.
@@ -99,6 +100,10 @@ impl<E: Env> Front<E> {
             MigrationRequest::Retire(ids) => {
                 self.check_retirement(state, &ids, found).await;
                 Switch::Forget(ids)
+            }
+            MigrationRequest::ConfirmStopped(ids) => {
+                self.check_stopped(state, kafka, &ids, found).await;
+                Switch::ConfirmStopped(ids)
             }
         }
     }

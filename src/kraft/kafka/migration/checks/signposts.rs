@@ -5,8 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures_util::future::join;
-
 use super::findings::{ASK_LIMIT, CURRENT, Culprit, Findings};
 use super::inquiry::ADDRESS_LISTS;
 use crate::env::{Env, rt};
@@ -151,14 +149,18 @@ impl<E: Env> Front<E> {
         // A voter that is held back stays so after its retirement.
         let is_free =
             |id| ids.contains(&id) && !state.takeover().is_some_and(|it| it.holds_back(id));
-        let ((), deaf) =
-            join(self.inquire_brokers(state), self.possibly_deaf(state, is_free)).await;
-        for id in deaf {
+        self.inquire_brokers(state).await;
+        for id in self.possibly_deaf(state, is_free) {
             found.passing(Culprit::Controller(id), format!(
                 "it may run without having read the seal; let it reach the nodes, or end its process \
                  and run `yakt kafka takeover --stopped {id}`"));
         }
         let running = self.running_signposts();
+        // It would go on observing, and a handback would take it for a new controller.
+        for id in state.foreign_voters().filter(|id| ids.contains(id) && running.contains(id)) {
+            let text = "it runs with the log of another quorum; stop it first";
+            found.passing(Culprit::Controller(id), text);
+        }
         for (broker, needed) in self.needs(state) {
             let has_another = needed.iter().any(|id| running.contains(id) && !ids.contains(id));
             for id in needed.iter().filter(|id| ids.contains(id)) {

@@ -14,7 +14,7 @@ use crate::kraft::kafka::front::Front;
 use crate::kraft::kafka::number::{checked, int, long};
 use crate::kraft::kafka::protocol::quorum::Quorum;
 use crate::kraft::kafka::sight::inquiry::Role;
-use crate::kraft::metadata::{BrokerId, BrokerStatus, KafkaMode, State, named};
+use crate::kraft::metadata::{BrokerId, BrokerStatus, ElectionRule, KafkaMode, State, named};
 use crate::machine::Machine;
 
 impl<E: Env> Front<E> {
@@ -51,6 +51,7 @@ impl<E: Env> Front<E> {
             return found.passing(Cluster, "the shadow has no record yet; check --kafka-shadow");
         }
         found.lasting(Cluster, state.takeover_obstacles());
+        check_access(state, found);
         match quorum.unwrap_or_else(|| Err(format!("no answer within {ASK_LIMIT:?}"))) {
             Ok((quorum, _)) => check_quorum(state, kafka, &quorum, found),
             Err(why) => found.passing(
@@ -142,6 +143,27 @@ impl<E: Env> Front<E> {
                         .as_ref()
                         .map_or_else(|| it.differences_by_file(), |old| it.differences(old)),
                 );
+            }
+        }
+    }
+}
+
+/// Kafka's controllers elect without asking the brokers. So a cluster that recovers from a power loss
+/// today could stay offline after the takeover.
+fn check_access(state: &State, found: &mut Findings) {
+    if state.election_rule() == ElectionRule::Kafka || state.brokers().nth(1).is_none() {
+        return;
+    }
+    for id in state.brokers().filter(|it| it.fields.is_active()).map(|it| it.fields.broker_id) {
+        match state.log_access(id) {
+            Some(Ok(())) => {}
+            None => found.passing(Broker(id), "the nodes have not reached its listener yet; wait"),
+            Some(Err(reason)) => {
+                let text = format!(
+                    "the nodes cannot read its logs ({reason}), so a power loss would need an \
+                     operator; give them access, or run `yakt elections set --rule kafka`"
+                );
+                found.lasting(Broker(id), [text]);
             }
         }
     }

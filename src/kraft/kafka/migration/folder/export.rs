@@ -125,18 +125,10 @@ impl Export {
         Ok(Self { voters })
     }
 
-    /// The risks of this export of a running cluster.
-    pub fn risks(&self, state: &State) -> Vec<&'static str> {
-        let Some(kafka) = state.kafka() else { return Vec::new() };
-        let own = &kafka.succession;
-        let is_second = matches!(own.phase, Phase::Frozen(_)) && own.voters != self.voters;
-        let may_lack = own.rescued.is_some()
-            && state.brokers().any(|it| it.fields.broker_epoch < kafka.first_offset());
-        let second =
-            "This replaces an earlier export. Delete that one: it would be a second quorum.";
-        let lack = "This cluster was rescued. A broker that it refuses for its newer metadata will \
-                    delete the topics that the export lacks. Check that `yakt health` names no such broker.";
-        [is_second.then_some(second), may_lack.then_some(lack)].into_iter().flatten().collect()
+    /// Whether `state` is frozen for an export to other controllers.
+    pub fn replaces_another(&self, state: &State) -> bool {
+        matches!(state.phase(), Phase::Frozen(_))
+            && state.kafka().is_some_and(|it| it.succession.voters != self.voters)
     }
 
     /// The argument of the freeze.

@@ -20,6 +20,7 @@ mod rescue;
 mod source;
 
 pub use self::export::{Controller, Export, escape_property};
+pub(super) use self::rescue::check_returned;
 pub use self::rescue::{Part, Rescue};
 pub use self::source::Source;
 

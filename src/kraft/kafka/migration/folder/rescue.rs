@@ -147,7 +147,7 @@ fn note_brokers(state: &mut State, sources: &[Source], newest: usize) {
 
 /// A restored state has a high position, but old contents. Its successor could not tell which brokers
 /// know more, and its snapshot would make them delete their newer topics.
-pub(super) fn check_returned(state: &State) -> Result<(), String> {
+pub(in crate::kraft::kafka::migration) fn check_returned(state: &State) -> Result<(), String> {
     let awaited = state.brokers().map(|it| it.fields.broker_id).find(|id| state.is_awaited(*id));
     awaited.map_or(Ok(()), |id| Err(format!(
             "this cluster was restored or recovered, and broker {id} may have newer metadata; use the \

@@ -71,7 +71,8 @@ impl<E: Env> Turn<'_, E> {
             }
             let shown = std::mem::take(&mut self.front.sight.lock().seals.shown);
             proofs.store(shown.into_iter().collect()).await?;
-            let ready = proofs.survey().await;
+            self.store_new_directories().await;
+            let ready = proofs.survey();
             if !ready.is_empty() && rt::now::<E>() >= due {
                 let has_progress = proofs.hold_round(&ready).await?;
                 pause = if has_progress { INTERVAL } else { (2 * pause).min(PAUSE_MAX) };
@@ -95,7 +96,7 @@ impl<E: Env> LateProofs<'_, E> {
     }
 
     /// Notes the voters that lack a proof, for `yakt health`. Returns those that can be probed.
-    async fn survey(&self) -> Vec<KafkaVoter> {
+    fn survey(&self) -> Vec<KafkaVoter> {
         let (front, mut ready) = (self.turn.front, Vec::new());
         let (mut dead, mut due) = (BTreeSet::new(), BTreeSet::new());
         for id in self.turn.look(State::unproven_voters) {
@@ -105,9 +106,7 @@ impl<E: Env> LateProofs<'_, E> {
                 let waits = stop.is_some_and(|(at, _)| rt::now::<E>() - at < RECENT);
                 due.extend(waits.then_some(id));
                 waits
-            } else if let Some(voter) = &voter
-                && front.is_dead(voter).await
-            {
+            } else if voter.as_ref().is_some_and(|it| front.is_taken(&it.addr())) {
                 dead.insert(id);
                 false
             } else {

@@ -60,6 +60,8 @@ impl<E: Env> Front<E> {
         if end == 0 {
             // Only a new directory is empty, because Kafka cuts no committed record.
             self.note_sealed(reader);
+            let voter = checked(reader).filter(|id| now.view.state.former_voters().contains(id));
+            self.sight.lock().seals.emptied.extend(voter.map(|id| (id, asked.directory)));
         }
         let limit = self.limit_of(&now.view.state, checked(reader)?)?;
         if matches!(fit, Fit::Continues | Fit::InTail) && end >= limit {

@@ -43,10 +43,6 @@ impl<'a> Decider<'a> {
         Ok(self.state.partitions.row(self.slot(topic, *id)?))
     }
 
-    fn name_of(&self, (topic, id): &PartitionKey) -> String {
-        format!("{}/{id}", self.state.topic(topic).map_or("", |it| it.fields.name.as_str()))
-    }
-
     /// Whether the ISR shrinks to less than the minimum of a partition with the replicas `origin`,
     /// or to replicas that cannot lead.
     fn is_unsafe(
@@ -118,7 +114,8 @@ impl<'a> Decider<'a> {
             }
         }
         if let Some(key) = changed.filter(|_| job.is_running()) {
-            let reason = format!("the move of {} was cancelled or changed", self.name_of(&key));
+            let reason =
+                format!("the move of {} was cancelled or changed", self.state.partition_name(&key));
             job.enter(JobState::Paused, self.now, Some(reason));
         }
         if let JobGoal::Replicate { topic, .. } = &job.goal
@@ -186,6 +183,12 @@ impl StoredJob {
 impl Draft<'_> {
     pub(super) fn count_ended_moves(&mut self) {
         self.jobs.all.values_mut().for_each(|job| self.decider.count_ended_moves(job));
+        let state = self.decider.state;
+        self.jobs.forced.retain(|(key, id)| {
+            let now = state.partition(&key.0, key.1);
+            now.is_some_and(|it| it.fields.replicas.contains(id))
+                && !state.origin_of(key).contains(id)
+        });
     }
 
     /// Writes the next record of a partition, and keeps or counts its flight.
@@ -254,7 +257,8 @@ impl Draft<'_> {
         for one in moves {
             let key = (one.topic, one.partition_id);
             if let Err(Rejection { code, message }) = self.take(id, key, one, &mut room) {
-                let message = format!("{} cannot move: {message}", self.decider.name_of(&key));
+                let message =
+                    format!("{} cannot move: {message}", self.decider.state.partition_name(&key));
                 refused.get_or_insert(Rejection::new(code, message));
             }
         }

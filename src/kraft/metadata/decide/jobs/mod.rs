@@ -1,6 +1,6 @@
 //! The rules for jobs and cordons.
 //!
-//! Every command works on a [`Draft`], in three steps:
+//! Except for those about [`manual`] moves, every command works on a [`Draft`], in three steps:
 //!
 //! 1. It counts the moves that have ended since the last command.
 //! 2. It makes its own change.
@@ -23,6 +23,7 @@ use crate::kraft::metadata::{
 
 mod flights;
 mod healing;
+mod manual;
 mod throttles;
 
 fn conflict(message: impl Into<String>) -> Rejection {
@@ -52,16 +53,34 @@ impl State {
     /// Whether [`JobChange::Settle`] would change anything.
     pub(crate) fn has_unsettled_jobs(&self) -> bool {
         let settled = || Decider { state: self, now: self.last_change() }.draft(&JobChange::Settle);
-        self.jobs.all.values().any(StoredJob::is_open)
+        (self.jobs.all.values().any(StoredJob::is_open) || !self.jobs.forced.is_empty())
             && settled().is_ok_and(|(jobs, entries)| jobs != *self.jobs || !entries.is_empty())
+    }
+}
+
+impl Decision {
+    fn with_jobs(mut self, jobs: Jobs) -> Self {
+        self.steps.push_back(Step::Jobs(Arc::new(jobs)));
+        self
     }
 }
 
 impl Decider<'_> {
     pub(super) fn change_jobs(&self, change: &JobChange) -> Result<Decision, Rejection> {
-        let (jobs, entries) = self.draft(change)?;
-        let steps = entries.into_iter().map(Step::Replay).chain([Step::Jobs(Arc::new(jobs))]);
-        Ok(Decision { answer: None, steps: steps.collect() })
+        match change {
+            JobChange::CancelMove { topic, partition_id, broker, reason } => {
+                self.cancel_move((*topic, *partition_id), *broker, reason)
+            }
+            JobChange::ForceMove(change) => self.force_move(change),
+            JobChange::RefuseMove { reason, .. } => {
+                Err(Rejection::new(RejectionCode::InvalidAssignment, reason))
+            }
+            _ => {
+                let (jobs, entries) = self.draft(change)?;
+                let steps = entries.into_iter().map(Step::Replay).collect();
+                Ok(Decision { answer: None, steps }.with_jobs(jobs))
+            }
+        }
     }
 
     fn draft(&self, change: &JobChange) -> Result<(Jobs, Vec<Entry>), Rejection> {
@@ -69,13 +88,19 @@ impl Decider<'_> {
         let mut draft = Draft { decider: *self, jobs, rows: BTreeMap::new(), moving };
         draft.count_ended_moves();
         match change {
-            JobChange::Start { goal, pace, cordon } => draft.start(goal, *pace, *cordon)?,
+            JobChange::Start { goal, pace, cordon } => {
+                self.check_no_witness(RejectionCode::JobConflict, "jobs")?;
+                draft.start(goal, *pace, *cordon)?;
+            }
             JobChange::Alter { id, action, pace } => draft.alter(*id, *action, *pace)?,
             JobChange::Cordon { brokers, is_cordoned } => draft.cordon(brokers, *is_cordoned)?,
             JobChange::Advance { id, moves, outlook } => draft.advance(*id, moves, outlook)?,
             JobChange::End { id, failure, planned } => draft.end(*id, failure.clone(), *planned)?,
             JobChange::Settle => draft.complete_held_moves(),
             JobChange::Heal(change) => draft.heal(change)?,
+            JobChange::CancelMove { .. }
+            | JobChange::ForceMove(_)
+            | JobChange::RefuseMove { .. } => {}
         }
         let mut entries = draft.write_throttles();
         entries.extend(draft.rows.into_values());

@@ -2,7 +2,7 @@
 
 use crate::kraft::metadata::decide::step::{ReplicaChange, RowChange, Step};
 use crate::kraft::metadata::decide::{Decider, Decision};
-use crate::kraft::metadata::state::{Divergence, Row, Slot};
+use crate::kraft::metadata::state::{Divergence, Note, Row, Slot};
 use crate::kraft::metadata::{BrokerId, DivergentFetch, Incarnation, Rejection, RejectionCode};
 
 impl Decider<'_> {
@@ -17,10 +17,11 @@ impl Decider<'_> {
         if !is_back {
             self.session(broker)?;
         }
-        if self.kafka()?.succession.rescued.is_none() {
+        let broker = broker.broker_id;
+        let has_lost_records = self.state.has_lost_records(broker);
+        if self.kafka()?.succession.rescued.is_none() && !has_lost_records {
             return Ok(Decision::default());
         }
-        let broker = broker.broker_id;
         if fetch == DivergentFetch::Follows {
             let rest = self.state.divergence(broker).filter(|it| *it != Divergence::Unseen);
             return Ok(Decision { answer: None, steps: [Step::Diverge(broker, rest)].into() });
@@ -38,10 +39,10 @@ impl Decider<'_> {
         } else {
             Step::replicas(self.state, broker, ReplicaChange::Dispute)
         };
-        Ok(Decision {
-            answer: None,
-            steps: [Step::Diverge(broker, Some(divergence)), partitions].into(),
-        })
+        let reset = (has_lost_records && fetch == DivergentFetch::Reset)
+            .then_some(Step::Note(Note::Reset(broker)));
+        let steps = reset.into_iter().chain([Step::Diverge(broker, Some(divergence)), partitions]);
+        Ok(Decision { answer: None, steps: steps.collect() })
     }
 
     /// The steps after the registration of a new incarnation.

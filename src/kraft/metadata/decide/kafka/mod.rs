@@ -5,6 +5,7 @@
 //! | `harm` | the states and changes that Kafka's brokers cannot live with |
 //! | `directories` | log directories |
 //! | `divergence` | brokers of another history than a rescued one |
+//! | `findings` | findings about brokers, and the witnesses of a loss |
 //! | `configs` | configs as Kafka's controller takes them |
 //! | `switch` | the move between Kafka's controllers and YAKt |
 
@@ -13,8 +14,9 @@ use std::sync::Arc;
 use super::step::Step;
 use super::{Decider, Decision};
 use crate::kraft::metadata::feature::{ELR_VERSION, levels_at};
+use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::record::Controllers;
-use crate::kraft::metadata::state::{Entry, KafkaMode, State, kraft_version};
+use crate::kraft::metadata::state::{Entry, KafkaMode, Note, State, kraft_version};
 use crate::kraft::metadata::{
     BrokerId, FEATURES, FeatureLevelRecord, KafkaController, Phase, Rejection, RejectionCode,
     Stamped, Timestamp, level,
@@ -24,6 +26,7 @@ use crate::raft::NodeId;
 mod configs;
 mod directories;
 mod divergence;
+mod findings;
 mod harm;
 mod switch;
 
@@ -87,12 +90,16 @@ impl Decider<'_> {
         if let Some(obstacle) = obstacle {
             return Err(off(format!("Kafka mode cannot be turned on yet: {obstacle}")));
         }
-        let levels: Vec<_> = match level {
+        let mut levels: Vec<_> = match level {
             Some(level) => levels_at(level.clamp(level::OLDEST, level::NEWEST)).into(),
             None => {
                 FEATURES.iter().map(|it| (it.name, self.state.feature_level(it.name))).collect()
             }
         };
+        // No broker has shown its minimum yet, so eligible leader replicas come later.
+        let defers = self.state.rules.has(Rule::ReadFiles)
+            && (level.is_none() || levels.contains(&(ELR_VERSION, 1)));
+        levels.iter_mut().filter(|it| defers && it.0 == ELR_VERSION).for_each(|it| it.1 = 0);
         let configs = levels.contains(&(ELR_VERSION, 1)).then(|| self.one_minimum());
         let levels = levels.into_iter().filter_map(|(name, feature_level)| {
             let fields = FeatureLevelRecord { name: name.parse().ok()?, feature_level };
@@ -100,6 +107,7 @@ impl Decider<'_> {
         });
         let mut decision = Decision::record(kraft_version(self.now));
         decision.steps.push_front(Step::Enable(cluster_id.to_owned()));
+        decision.steps.extend(defers.then_some(Step::Note(Note::WantsEligible(true))));
         decision.steps.extend(configs.into_iter().flatten());
         decision.steps.extend(levels.map(|level| Step::Replay(level.into())));
         Ok(decision)

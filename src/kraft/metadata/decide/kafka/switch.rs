@@ -7,7 +7,7 @@ use crate::kraft::metadata::decide::{Decider, Decision};
 use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::{Entry, Row, Slot, State, Tail, kraft_version};
 use crate::kraft::metadata::{
-    BrokerId, Change, Claim, Command, Election, FeatureLevelRecord, JobChange, KafkaVoter,
+    BrokerId, Change, Claim, Command, Election, FeatureLevelRecord, Finding, JobChange, KafkaVoter,
     METADATA_VERSION, Parcel, Phase, RecordOffset, Rejection, RejectionCode, Switch, Timestamp,
     level, named,
 };
@@ -120,14 +120,17 @@ impl Decider<'_> {
             {
                 self.state.check_arrivals()
             }
-            Command::UpdateFeatures(_) | Command::Repair(_) | Command::InstallLeaders(_) => {
-                self.state.check_arrivals()
-            }
+            Command::UpdateFeatures(_)
+            | Command::TurnOnEligible
+            | Command::Repair(_)
+            | Command::InstallLeaders(_) => self.state.check_arrivals(),
             Command::RaiseEpoch
             | Command::NoteSnapshot(_)
             | Command::NoteSettings(_)
             | Command::NoteSilences(_)
             | Command::NoteUnreached(_)
+            | Command::NoteBroker(_, Finding::Called { .. })
+            | Command::SetElectionRule(_)
             | Command::AlterGuardRails(_)
             | Command::Switch { .. }
             | Command::Announce(_)
@@ -239,6 +242,7 @@ impl Decider<'_> {
             (Shadow | Standing, Switch::Meet { cluster_id, .. }) => {
                 ["", cluster_id].contains(&kafka.cluster_id_text())
             }
+            (Leading, Switch::Meet { .. }) => self.state.rules.has(Rule::CheckedSwitches),
             (Shadow | Standing | Sealing(_), Switch::Receive(parcel)) => own.awaits(parcel),
             (Shadow | Standing, Switch::Inherit { from, snapshot, parcel }) => {
                 let is_later = snapshot.is_none_or(|it| {

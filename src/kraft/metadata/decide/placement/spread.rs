@@ -5,7 +5,8 @@
 //!
 //! 1. **Racks.** Its rack has the fewest replicas of the partition. A fenced rack counts too,
 //!    because a placement outlasts an outage.
-//! 2. **Availability.** Active brokers come first, and brokers in a controlled shutdown last.
+//! 2. **Availability.** Active brokers come first, and brokers in a controlled shutdown last. A broker
+//!    that lags behind the metadata counts as fenced.
 //! 3. **Successors.** The *successor* is the first active follower, which takes over from a fenced
 //!    leader. It has succeeded this leader in the fewest partitions of the topic. So all other
 //!    brokers share the leaderships of a fenced broker.
@@ -59,18 +60,18 @@ enum Availability {
 
 impl Spread {
     /// Places `partitions` partitions on the live `brokers`. `existing` yields the replicas of each
-    /// partition that the topic has already. At least one broker must be active.
+    /// partition that the topic has already. At least one broker must be marked as available.
     pub(in crate::kraft::metadata::decide) fn new<'a>(
         seed: u64,
-        brokers: impl Iterator<Item = &'a RegisterBrokerRecord>,
+        brokers: impl Iterator<Item = (&'a RegisterBrokerRecord, bool)>,
         existing: impl Iterator<Item = &'a [BrokerId]>,
         partitions: usize,
         replication_factor: usize,
     ) -> Self {
         let mut racks = BTreeMap::new();
-        let candidates = brokers.map(|broker| {
+        let candidates = brokers.map(|(broker, is_available)| {
             let next = racks.len();
-            Candidate::new(broker, *racks.entry(&broker.rack_id).or_insert(next))
+            Candidate::new(broker, is_available, *racks.entry(&broker.rack_id).or_insert(next))
         });
         let mut ring: Vec<_> = candidates.collect();
         ring.sort_by_key(|broker| (split_mix(seed, broker.id.get().into()), broker.id));
@@ -179,8 +180,8 @@ impl Spread {
 }
 
 impl Candidate {
-    const fn new(broker: &RegisterBrokerRecord, rack: usize) -> Self {
-        let availability = match (broker.is_active(), broker.in_controlled_shutdown) {
+    const fn new(broker: &RegisterBrokerRecord, is_available: bool, rack: usize) -> Self {
+        let availability = match (is_available, broker.in_controlled_shutdown) {
             (true, _) => Availability::Active,
             (false, false) => Availability::Fenced,
             (false, true) => Availability::ShuttingDown,

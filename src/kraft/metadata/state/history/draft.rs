@@ -12,7 +12,7 @@ use super::{Action, Counts, Event, Field, Head, Kind, Lane, fields_in};
 use crate::audit::Author;
 use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::jobs::Jobs;
-use crate::kraft::metadata::{Change, Command, RecordOffset, State, Timestamp};
+use crate::kraft::metadata::{Change, Command, JobChange, RecordOffset, State, Timestamp};
 use crate::machine::Version;
 use crate::quote::shortened;
 
@@ -134,6 +134,10 @@ impl State {
             return;
         };
         match command {
+            Command::Job(JobChange::CancelMove { reason, .. }) => {
+                draft.add("reason", None, Some(reason));
+            }
+            Command::Job(JobChange::ForceMove(_)) => draft.add("force", None, Some("true")),
             Command::Job(_) => draft.jobs = Some(Arc::clone(&self.jobs)),
             Command::Switch { .. } => {
                 draft.jobs = Some(Arc::clone(&self.jobs));
@@ -142,6 +146,10 @@ impl State {
             Command::AlterGuardRails(change) => {
                 draft.note_guard_rails(self.guard_rails(), &self.guard_rails().with(change));
             }
+            Command::SetElectionRule(rule) => {
+                draft.compare("rule", Some(self.election_rule().as_str()), Some(rule.as_str()));
+            }
+            Command::DismissBroker(_) => draft.offset = None,
             _ => {}
         }
         self.draft = Some(draft);
@@ -201,6 +209,7 @@ impl State {
             lists_partitions: matches!(
                 action,
                 Action::ReassignPartition
+                    | Action::CancelMove
                     | Action::ElectLeaders
                     | Action::AlterPartition
                     | Action::RepairPartitions

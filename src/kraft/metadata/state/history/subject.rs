@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 
 use super::{Action, Kind, Lane};
 use crate::kraft::metadata::security::acl;
+use crate::kraft::metadata::value::ELR_VERSION;
 use crate::kraft::metadata::{
     Acl, BrokerId, BrokerRef, Change, ClientResource, Command, ConfigResource, DivergentFetch,
-    ElectionCause, HealChange, JobChange, JobGoal, KafkaResource, QuotaEntity, State, Switch,
-    TokenPeriod, Uuid,
+    ElectionCause, Finding, HealChange, JobChange, JobGoal, KafkaResource, QuotaEntity,
+    ReassignPartition, State, Switch, TokenPeriod, Uuid,
 };
 use crate::quote::shortened;
 
@@ -180,7 +181,16 @@ impl State {
             Command::Switch { step, .. } => (action_of(step)?, Removals, CLUSTER),
             Command::Job(change) => self.job_subject(change),
             Command::AlterGuardRails(_) => (A::AlterGuardRails, Settings, CLUSTER),
+            Command::SetElectionRule(_) => (A::AlterElectionRule, Settings, CLUSTER),
+            Command::TurnOnEligible => {
+                (A::UpdateFeatures, Settings, (Kind::Feature, ELR_VERSION.into()))
+            }
+            Command::NoteBroker(it, Finding::Ahead) => {
+                (A::RefuseBroker, Removals, broker(it.broker_id))
+            }
+            Command::DismissBroker(id) => (A::DismissBroker, Removals, broker(*id)),
             Command::Announce(_)
+            | Command::NoteBroker(..)
             | Command::Retire(_)
             | Command::Idle
             | Command::RaiseEpoch
@@ -267,10 +277,16 @@ impl State {
             }
             JobChange::Heal(HealChange::Start { brokers, .. }) => (Action::Heal, of(brokers)),
             JobChange::Heal(HealChange::Note { .. }) => (Action::HoldHealing, CLUSTER),
+            JobChange::CancelMove { topic, .. } => (Action::CancelMove, self.topic_object(*topic)),
+            JobChange::ForceMove(ReassignPartition { topic, .. })
+            | JobChange::RefuseMove { topic, .. } => {
+                (Action::ReassignPartition, self.topic_object(*topic))
+            }
         };
         let lane = match action {
             Action::AdvanceJob => Lane::Routine,
             Action::HoldHealing => Lane::Brokers,
+            Action::CancelMove | Action::ReassignPartition => Lane::Layout,
             _ => Lane::Settings,
         };
         (action, lane, object)

@@ -84,6 +84,9 @@ words! {
     Heal = "heal",
     HoldHealing = "hold_healing",
     Upgrade = "upgrade",
+    AlterElectionRule = "alter_election_rule",
+    DismissBroker = "dismiss_broker",
+    CancelMove = "cancel_move",
 }
 
 words! {

@@ -76,7 +76,7 @@ impl State {
     ) -> impl Iterator<Item = (Slot, BrokerId)> {
         let all = self
             .kafka()
-            .filter(|it| it.succession.has_inherited)
+            .filter(|it| it.succession.has_inherited || self.findings().has_seen_loss)
             .map(|_| self.partitions.marks.iter());
         all.into_iter()
             .flatten()
@@ -109,7 +109,18 @@ impl State {
     /// a snapshot, and would compare no logs.
     pub(crate) fn unfinished_rescue(&self) -> Option<String> {
         let disputed = self.disputed_replicas().map(|it| it.1);
-        let id = self.diverged_brokers().chain(disputed).next()?;
-        Some(format!("the rescue is unfinished, and waits for broker {id}; see `yakt health`"))
+        if let Some(id) = self.diverged_brokers().chain(disputed).next() {
+            return Some(format!(
+                "the rescue is unfinished, and waits for broker {id}; see `yakt health`"
+            ));
+        }
+        let mut brokers = self.brokers().map(|it| it.fields.broker_id);
+        let unseen = brokers.find(|id| self.divergence(*id) == Some(Divergence::Unseen));
+        unseen.filter(|_| self.rules.has(Rule::CheckedSwitches)).map(|id| {
+            format!(
+                "the rescue has not seen the metadata of broker {id}, which may be newer; start \
+                 that broker, or run `yakt brokers remove {id}`"
+            )
+        })
     }
 }

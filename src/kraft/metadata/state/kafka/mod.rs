@@ -359,7 +359,14 @@ impl State {
     pub(in crate::kraft::metadata) fn can_lead(&self, row: &Row, broker: BrokerId) -> bool {
         self.brokers.is_active(broker)
             && self.is_online(row, broker)
-            && (!self.misses_records(broker) || row.lists().leader == Some(broker))
+            && (!(self.misses_records(broker) || self.is_held(row))
+                || row.lists().leader == Some(broker))
+    }
+
+    /// Whether a partition gets no new leader, because the lost records of a witness may have changed
+    /// its ISR.
+    fn is_held(&self, row: &Row) -> bool {
+        self.findings().has_seen_loss && self.witnesses().any(|id| row.lists().all.contains(&id))
     }
 
     /// Whether the last record is YAKt's own. Kafka spreads one change over several batches.

@@ -3,7 +3,7 @@
 //! Their common origin is unknown, so a deletion on one side looks like a creation on the other. The
 //! result therefore has the topics and replicas of both: a broker gives up the logs that it lacks.
 
-use crate::kraft::metadata::state::{Replicas, Row, State, TopicEntry};
+use crate::kraft::metadata::state::{Entry, Replicas, Row, State, TopicEntry};
 use crate::kraft::metadata::{ConfigResource, PartitionId, Stamped};
 
 /// A rescue raises all leader epochs by at least 1,000. The other history may have had elections too.
@@ -96,8 +96,13 @@ impl State {
         self.apply_row_aside(row.with_epochs_raised(now, lag));
     }
 
+    /// The row counts as inherited, so its move keeps no origin from before the join. A cancel would
+    /// restore that origin, without the replicas of the other history.
     fn apply_row_aside(&mut self, row: Row) {
         let mut entry = self.partition_entry(row);
-        self.apply_entry(self.last_change, &mut entry, false);
+        if let Entry::Partition(partition) = &mut entry {
+            partition.moved = None;
+        }
+        self.apply_entry(self.last_change, &mut entry, true);
     }
 }

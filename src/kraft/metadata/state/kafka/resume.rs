@@ -59,6 +59,22 @@ impl State {
         (epoch.get().try_into().unwrap_or(PartitionEpoch::MAX), epoch)
     }
 
+    /// The block that skips the producer ids which lost commands may have issued. A cluster issues less
+    /// than one per microsecond on average.
+    pub(in crate::kraft::metadata) fn skipped_producer_ids(
+        &self,
+        now: Timestamp,
+    ) -> Option<Stamped<ProducerIdBlockRecord>> {
+        let first = self.producers.next_id()?;
+        let fields = ProducerIdBlockRecord {
+            broker: Uuid::nil(),
+            broker_epoch: self.next_offset,
+            first_producer_id: first,
+            next_producer_id: ProducerId::try_from(now.micros().max(first.get() + 1)).ok()?,
+        };
+        Some(Stamped { timestamp: now, fields })
+    }
+
     /// Skips ahead in the counters that brokers have seen. The offsets were skipped already.
     pub(in crate::kraft::metadata) fn resume_kafka(&mut self, now: Timestamp) {
         let Some(kafka) = &mut self.kafka else { return };
@@ -67,17 +83,8 @@ impl State {
         let seconds = now.micros().saturating_sub(self.last_change.micros()) / 1_000_000;
         let skipped = u32::try_from(EPOCHS_SKIPPED_MIN + seconds).unwrap_or(u32::MAX);
         self.replay(&kraft_version(now).into());
-        // A cluster issues less than one producer id per microsecond on average.
-        if let Some(first) = self.producers.next_id()
-            && let Ok(next) = ProducerId::try_from(now.micros().max(first.get() + 1))
-        {
-            let fields = ProducerIdBlockRecord {
-                broker: Uuid::nil(),
-                broker_epoch: self.next_offset,
-                first_producer_id: first,
-                next_producer_id: next,
-            };
-            self.replay(&Stamped { timestamp: now, fields }.into());
+        if let Some(block) = self.skipped_producer_ids(now) {
+            self.replay(&block.into());
         }
         for slot in self.partitions.all_slots() {
             if let Some(row) = self.partitions.get(slot) {
@@ -87,6 +94,7 @@ impl State {
                     row.set_eligible(Vec::new(), None);
                 }
                 self.replay_row(row);
+                self.doubt_full_isr(slot);
             }
         }
     }

@@ -189,10 +189,13 @@ impl State {
     /// Chooses the phase after a restore or a recovery, which may have lost any later step.
     pub(in crate::kraft::metadata) fn resume_succession(&mut self) {
         let position = self.kafka_position();
+        let witnesses = self.findings().witnesses.clone();
         let Some(kafka) = &mut self.kafka else { return };
         let own = &mut kafka.succession;
         if !matches!(own.phase, Phase::Rescuing(_)) {
-            kafka.diverged.clear();
+            // A restore brings no lost record back, so a witness stays refused.
+            let all = std::mem::take(&mut kafka.diverged).into_iter();
+            kafka.diverged = all.filter(|(id, _)| witnesses.contains_key(id)).collect();
         }
         if own.has_inherited {
             own.kept_from = position.end;
@@ -298,6 +301,12 @@ impl State {
             | Switch::Arrive(_)
             | Switch::StopWaiting
             | Switch::ConfirmStopped(_) => {}
+            Switch::Meet { voters, .. } if own.phase == Phase::Leading => {
+                for voter in &mut own.voters {
+                    let met = voters.iter().find(|it| it.id == voter.id);
+                    voter.directory = met.map_or(voter.directory, |it| it.directory);
+                }
+            }
             Switch::Meet { cluster_id, voters, leader } => {
                 kafka.cluster_id = KafkaClusterId::standing_for(cluster_id);
                 kafka.cluster_id_text = cluster_id.as_str().into();

@@ -10,8 +10,14 @@ use super::Phase;
 use crate::kraft::metadata::migrate::rules::Rule;
 use crate::kraft::metadata::state::State;
 use crate::kraft::metadata::{
-    BrokerId, Fact, Inherited, KafkaVoter, Original, Piece, Position, Switch, Timestamp,
+    BrokerId, Fact, Inherited, KafkaVoter, Original, Piece, Position, Switch, Timestamp, Uuid,
 };
+
+impl KafkaVoter {
+    /// Stands for the directory of a signpost whose log is that of another quorum. Kafka reserves
+    /// this id, so no controller has it.
+    pub(crate) const FOREIGN: Uuid = Uuid::from_u128(2);
+}
 
 /// The reason why one of Kafka's former voters can never lead again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,6 +106,13 @@ impl State {
         let mut all = self.former_voters();
         all.retain(|id| self.takeover().and_then(|it| it.proofs.get(id)) != Some(&SealProof::Read));
         all
+    }
+
+    /// The signposts that have led a quorum of their own, and have not begun a new log since.
+    pub(crate) fn foreign_voters(&self) -> impl Iterator<Item = BrokerId> {
+        let own = self.kafka().map(|it| &it.succession).filter(|it| it.phase == Phase::Leading);
+        let voters = own.into_iter().flat_map(|it| &it.voters);
+        voters.filter(|it| it.directory == KafkaVoter::FOREIGN).map(|it| it.id)
     }
 
     /// Applies the part of `step` that concerns the [`Takeover`], after the other part.

@@ -12,7 +12,7 @@ use crate::kraft::metadata::BrokerId;
 /// A reason why a replica outside the ISR and the ELR may have the newest log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(in crate::kraft::metadata) enum LeadClaim {
-    /// It was the last known leader, until its directory was lost.
+    /// It was the last known leader until its directory was lost, or has also crashed.
     LastLeader,
     /// It had every committed message, until its directory was lost.
     Complete,
@@ -57,6 +57,15 @@ impl Marks {
         let own = self.0.entry((slot, broker)).or_default();
         own.is_displaced |= mark.is_displaced;
         own.claim = own.claim.max(mark.claim);
+    }
+
+    /// After a crash, `broker` may lack committed messages.
+    pub(in crate::kraft::metadata) fn note_crash(&mut self, broker: BrokerId) {
+        for (key, mark) in self.clone().iter().filter(|((_, id), _)| *id == broker) {
+            if mark.claim == Some(LeadClaim::Complete) {
+                self.0.insert(key, Mark { claim: Some(LeadClaim::LastLeader), ..mark });
+            }
+        }
     }
 
     /// Follows the partition in `slot`, whose lists are now `after`.

@@ -27,6 +27,7 @@ mod row;
 mod shortfalls;
 mod slot_map;
 mod slot_set;
+mod standings;
 mod table;
 mod troubles;
 
@@ -37,6 +38,9 @@ pub(super) use self::origins::{Origins, WrittenOrigins};
 pub(crate) use self::row::Row;
 pub(in crate::kraft::metadata) use self::row::{Lists, Replicas};
 pub(super) use self::shortfalls::{Minimum, Shortfalls, shortfall};
+#[allow(unreachable_pub, reason = "the feature `inspect` exports it")]
+pub use self::standings::Standing;
+pub(super) use self::standings::{Standings, WrittenStandings};
 pub(super) use self::table::Table;
 pub(crate) use self::troubles::PartitionTroubles;
 
@@ -71,6 +75,7 @@ pub(in crate::kraft::metadata) struct Partitions {
     origins: Origins,
     elections: ElectionCounts,
     pub(in crate::kraft::metadata) marks: Marks,
+    pub(in crate::kraft::metadata) full_isrs: Standings,
     index: Index,
     /// It also depends on the configs, so the state restores it.
     pub(super) shortfalls: Shortfalls,
@@ -191,6 +196,7 @@ impl Partitions {
             if row.lists().is_reassigned() {
                 self.origins.forget(slot);
             }
+            row.lists().all.iter().for_each(|id| self.full_isrs.set(slot, *id, None));
         }
         self.marks.change(slot, &Lists::NONE);
         self.index.free.insert(slot);

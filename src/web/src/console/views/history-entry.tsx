@@ -17,6 +17,7 @@ const predicates: Record<string, string> = {
   cordon_brokers: "was cordoned", uncordon_brokers: "was uncordoned", drain_brokers: "began to drain", rebalance: "began to rebalance",
   replicate_topic: "began to change its replication factor", alter_job: "was changed", advance_job: "advanced", end_job: "ended",
   repair_partitions: "had offline partitions repaired", alter_guard_rails: "had its guard rails changed",
+  alter_election_rule: "had its rule for elections changed", dismiss_broker: "was dismissed", cancel_move: "had a move cancelled",
 };
 
 const routes: Record<string, string> = { http: "over HTTP", broker: "through a broker", kafka: "over Kafka's protocol", controller: "by the controller" };
