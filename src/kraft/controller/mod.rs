@@ -493,12 +493,13 @@ impl<E: Env> Controller<E> {
     }
 
     /// Whether a broker in a controlled shutdown may stop: it leads nothing, and every active
-    /// broker has applied the change that took its partitions away.
+    /// broker has applied the change that took its partitions away. One that lags may never do so.
     fn may_leave(&self, state: &State, term: Term, broker: Incarnation) -> bool {
         let now = rt::now::<E>();
         self.sessions(term, |sessions| {
             let offset = sessions.leaves_at(broker, now, state.next_offset());
-            let active = state.brokers().filter(|other| state.is_electable(other.fields.broker_id));
+            let is_current = |id| state.is_electable(id) && state.lag_of(id).is_none();
+            let active = state.brokers().filter(|other| is_current(other.fields.broker_id));
             // A broker without a session sends no heartbeats, and reports no position.
             let mut reporting = active.filter(|other| other.fields.session_timeout_ms.is_some());
             state.partitions_led_by(broker.broker_id) == 0

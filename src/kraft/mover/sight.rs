@@ -69,6 +69,8 @@ pub(crate) struct Moving {
     pub(crate) origin: Option<Vec<BrokerId>>,
     /// The replicas that cannot copy.
     pub(crate) down: Vec<BrokerId>,
+    /// The new replicas that have left the ISR, and may become the only ones with all messages.
+    pub(crate) needed: Vec<BrokerId>,
     /// Its leader and its copies. The mover knows them only if the cluster's leader drives it.
     pub(crate) leader: Option<BrokerId>,
     pub(crate) copies: Vec<Copying>,
@@ -103,6 +105,7 @@ impl Moving {
     /// later plan moves the rest.
     pub(super) fn without(&self, lost: &[BrokerId]) -> Option<PlannedMove> {
         let PartitionRecord { replicas, isr, removing, leader, .. } = &self.partition;
+        let lost: Vec<_> = lost.iter().copied().filter(|id| !self.needed.contains(id)).collect();
         // Without a leader, the lost replica may be the only one that has all messages.
         let origin = self.origin.as_ref().filter(|_| !lost.is_empty() && leader.is_some())?;
         let mut spare: Vec<_> = removing.iter().copied().filter(|id| origin.contains(id)).collect();
@@ -127,6 +130,14 @@ impl Moving {
         let PartitionRecord { partition_id, leader, .. } = &self.partition;
         if leader.is_none() {
             return Some((format!("waits for a leader of {self}"), true));
+        }
+        if let Some(id) = self.overfilled().chain(self.missed()).find(|id| self.needed.contains(id))
+        {
+            let text = format!(
+                "waits for broker {id}, whose new replica of {self} was in the last full ISR; bring \
+                 it or another replica back in sync, or run `yakt brokers remove {id}`"
+            );
+            return Some((text, true));
         }
         if let Some(id) = self.overfilled().next() {
             let remedy = match self.origin {

@@ -38,8 +38,9 @@ fn moving(seconds: u64, isr: &[u32], down: &[u32]) -> Sight {
         recovering: false,
     };
     let (topic, origin) = ("t".parse().unwrap(), Some(ids(&[1, 2, 3])));
+    let (leader, needed, copies) = Default::default();
     let flights =
-        vec![Moving { topic, partition, origin, down: ids(down), leader: None, copies: vec![] }];
+        vec![Moving { topic, partition, origin, down: ids(down), needed, leader, copies }];
     Sight { flights, is_running: false, ..sight(seconds, down) }
 }
 
@@ -69,6 +70,17 @@ fn a_short_restart_costs_no_copy() {
         assert_eq!(mover.next(&moving(seconds, &[1, 3], down)), Step::Wait, "{seconds}");
     }
     assert_eq!(targets(mover.next(&moving(121, &[1, 3], &[5]))), [4, 1, 3]);
+}
+
+#[test]
+fn a_member_of_the_last_full_isr_is_not_given_up() {
+    let mut mover = Mover::default();
+    for seconds in [0, 61] {
+        let mut sight = moving(seconds, &[1], &[5]);
+        sight.flights[0].needed = ids(&[5]);
+        assert_eq!(mover.next(&sight), Step::Wait);
+        assert!(sight.flights[0].trouble(sight.replan_after).is_some_and(|it| it.1));
+    }
 }
 
 #[test]

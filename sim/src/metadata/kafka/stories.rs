@@ -191,7 +191,9 @@ fn power_cut(rng: &mut SeededRng, topic: u32) -> Vec<Step> {
     }
     // The longer time outlasts the wait for a broker that opens its port.
     steps.extend(
-        hidden.into_iter().flat_map(|id| [Step::Wait(pick(rng, &[3_000, 16_000])), mend(id)]),
+        hidden
+            .into_iter()
+            .flat_map(|id| [Step::Wait(pick(rng, &[3_000, 16_000, 16_000])), mend(id)]),
     );
     steps.push(produce(topic));
     steps

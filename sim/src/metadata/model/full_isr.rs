@@ -29,6 +29,12 @@ impl Model {
         self.members.get(&(it.key(), id)).copied()
     }
 
+    /// Whether a replica outside the ISR has had every committed message, so that no move drops it.
+    pub(super) fn has_left_complete(&self, it: &Partition, id: u32) -> bool {
+        let is_member = self.standing(it, id).is_some_and(|it| it != Standing::Doubtful);
+        self.keeps_findings() && self.is_live(id) && (is_member || it.elr.contains(&id))
+    }
+
     /// The standing of a replica whose directory was not lost.
     fn undisturbed_standing(&self, it: &Partition, id: u32) -> Option<Standing> {
         self.standing(it, id).filter(|_| self.former_place(it, id).is_none())

@@ -75,7 +75,7 @@ impl State {
     }
 
     /// The broker epoch of `id`, unless it is unregistered.
-    fn live_epoch(&self, id: BrokerId) -> Option<RecordOffset> {
+    pub(super) fn live_epoch(&self, id: BrokerId) -> Option<RecordOffset> {
         let latest = self.brokers.latest(id).filter(|it| !it.fields.is_closed());
         latest.map(|it| it.fields.broker_epoch)
     }

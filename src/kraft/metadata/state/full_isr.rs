@@ -11,7 +11,7 @@
 //! stays in the set, because it was fenced after the last heartbeat of broker 2.
 
 use super::partitions::Lists;
-use super::{LeadClaim, MIN_ISR, Row, Slot, Standing, State};
+use super::{LeadClaim, MIN_ISR, PartitionKey, Row, Slot, Standing, State};
 use crate::kraft::metadata::{BrokerId, ConfigResource, Timestamp};
 
 /// The ISR of a partition, compared with the minimum of its leader.
@@ -66,9 +66,27 @@ impl State {
     /// Whether `row` loses its leader, and broker `id` has changed since that leader's last heartbeat.
     fn has_left_late(&self, before: &Lists<'_>, row: &Row, id: BrokerId) -> bool {
         let leader = before.leader.filter(|_| row.lists().leader.is_none());
-        let session = leader.and_then(|it| self.brokers.latest(it)?.fields.session_timeout_ms);
-        let both = session.zip(self.brokers.latest(id));
-        both.is_some_and(|(session, broker)| row.stamp() < broker.timestamp + session.get())
+        leader.zip(self.brokers.latest(id)).is_some_and(|(leader, broker)| {
+            let session = self.brokers.latest(leader).and_then(|it| it.fields.session_timeout_ms);
+            // A fencing is late if the nodes were down meanwhile.
+            session.is_some_and(|it| row.stamp() < broker.timestamp + it.get())
+                || self.silent_since(leader).is_some_and(|it| it < broker.timestamp)
+        })
+    }
+
+    /// Whether the replica on a registered `broker` has left the ISR with every committed message. If
+    /// the leader crashes, it may be the only one that has them.
+    pub(crate) fn has_left_complete(&self, (topic, id): &PartitionKey, broker: BrokerId) -> bool {
+        let slot = self.topics.number(topic).and_then(|it| self.partitions.slot(it, *id));
+        let is_member = |slot| {
+            self.partitions.row(slot).lists().elr.contains(&broker)
+                || self
+                    .partitions
+                    .full_isrs
+                    .of(slot, broker)
+                    .is_some_and(|it| it != Standing::Doubtful)
+        };
+        self.keeps_findings() && self.live_epoch(broker).is_some() && slot.is_some_and(is_member)
     }
 
     fn fullness(&self, row: &Row) -> Fullness {

@@ -46,6 +46,9 @@ pub(super) struct Notes {
     unreached: BTreeSet<NodeId>,
     #[serde(with = "Since::<5>")]
     findings: Arc<Findings>,
+    /// The broker epoch of each of the `silences`, and the cluster time at which it began.
+    #[serde(with = "Since::<5>")]
+    last_heard: Arc<BTreeMap<BrokerId, (RecordOffset, Timestamp)>>,
 }
 
 impl State {
@@ -140,12 +143,31 @@ impl State {
                                 && it.broker_status != BrokerStatus::Fenced
                         })
                 });
+                if self.keeps_findings() {
+                    self.date_silences(now);
+                }
             }
         }
     }
 
+    /// A silence counts only while a leader listens, so only its first note shows when it began.
+    fn date_silences(&mut self, now: Timestamp) {
+        let dated = self.notes.silences.iter().map(|(id, &(epoch, millis))| {
+            let micros = now.micros().saturating_sub(u64::from(millis) * 1_000);
+            let known = self.notes.last_heard.get(id).filter(|it| it.0 == epoch);
+            (*id, known.copied().unwrap_or((epoch, Timestamp::from_micros(micros))))
+        });
+        self.notes.last_heard = Arc::new(dated.collect());
+    }
+
+    /// The time of the last heartbeat of `id`, if a leader has noted its silence.
+    pub(super) fn silent_since(&self, id: BrokerId) -> Option<Timestamp> {
+        let epoch = self.brokers.latest(id)?.fields.broker_epoch;
+        self.notes.last_heard.get(&id).filter(|it| it.0 == epoch).map(|it| it.1)
+    }
+
     /// For a restore or a recovery: the lost commands may have cleared any silence.
     pub(in crate::kraft::metadata) fn forget_silences(&mut self) {
-        self.notes.silences = Arc::default();
+        (self.notes.silences, self.notes.last_heard) = Default::default();
     }
 }

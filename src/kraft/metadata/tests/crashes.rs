@@ -2,7 +2,7 @@
 
 use super::losses::{LEVELS, Start};
 use super::*;
-use crate::kraft::metadata::{Command, ElectionRule, Mandate, UnregisterBroker};
+use crate::kraft::metadata::{Command, ElectionRule, JobChange, Mandate, UnregisterBroker};
 
 const ORDERS: [[u32; 3]; 6] = [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]];
 
@@ -57,15 +57,35 @@ fn every_order_of_starts_waits_for_the_full_isr_or_for_one_member_without_a_cras
 
 #[test]
 fn brokers_that_lose_power_together_are_awaited_even_under_a_minimum_of_one() {
-    for level in LEVELS {
+    for (level, nodes_fail) in LEVELS.into_iter().flat_map(|it| [(it, false), (it, true)]) {
         let mut cluster = Cluster::founded(level, &[1, 2]);
         cluster.set_config("min.insync.replicas", "1");
         cluster.outlast_sessions();
-        cluster.stop(&[1, 2]);
+        cluster.stop(&[1]);
+        if nodes_fail {
+            cluster.extend(&Command::NoteSilences(vec![(cluster.session(2), 8_000)])).unwrap();
+            cluster.outlast_sessions();
+            cluster.extend(&Command::NoteSilences(vec![(cluster.session(2), 9_000)])).unwrap();
+        }
+        cluster.stop(&[2]);
         cluster.start(2, Start::Unclean);
         assert!(!cluster.may_be_led());
         cluster.start(1, Start::Unclean);
         assert_eq!(cluster.vacancy().mandate, Some(Mandate::Crash));
+    }
+}
+
+#[test]
+fn the_leaders_cancel_of_a_move_keeps_a_member_of_the_full_isr() {
+    for level in LEVELS {
+        let mut cluster = Cluster::founded(level, &[1]);
+        cluster.reassign("t", Some(&[2, 3])).unwrap();
+        cluster.report_isr(&[1, 2]);
+        cluster.stop(&[2]);
+        let (topic, partition_id, broker, reason) = (topic("t"), nth(0), id(3), String::new());
+        let cancel = JobChange::CancelMove { topic, partition_id, broker, reason };
+        cluster.extend(&Command::Job(cancel)).unwrap();
+        assert_eq!(numbers(&cluster.first("t").replicas), [1, 2], "{level}");
     }
 }
 

@@ -16,7 +16,7 @@ fn moving(
 ) -> Option<Moving> {
     let (key, leader) = ((partition.topic, partition.partition_id), leader_of(state, &partition));
     let behind = partition.adding.iter().copied().filter(|id| !partition.isr.contains(id));
-    let copies = behind.map(|broker| Copying {
+    let copies = behind.clone().map(|broker| Copying {
         broker,
         progress: copies.get(&(key, broker)).copied(),
         throttle: leader.and_then(|leader| state.throttle_of_copy(key, leader, broker)),
@@ -24,6 +24,7 @@ fn moving(
     Some(Moving {
         topic: state.topic(&key.0)?.fields.name.clone(),
         down: partition.replicas.iter().copied().filter(|id| !state.can_copy(&key, *id)).collect(),
+        needed: behind.filter(|id| state.has_left_complete(&key, *id)).collect(),
         copies: copies.collect(),
         leader,
         partition,

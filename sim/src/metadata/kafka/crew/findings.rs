@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use yakt::env::rt;
+use yakt::internal::kafka::protocol::records::RegisterBrokerRecord;
 
 use super::super::configs::RETENTION;
 use super::super::plan::Fault;
@@ -71,7 +72,7 @@ impl Crew {
         self.create(name(TOPIC), vec![vec![1, BROKER], vec![BROKER, 2]], configs).await;
     }
 
-    /// The oracle also judges a stop and a placement during the lag.
+    /// The oracle also judges `can-stop` and a placement during the lag. Then another broker stops.
     async fn check_lag(&self) -> Result<(), Violation> {
         self.begin(BROKER, Fault::Blind);
         // Its last fetch must end first.
@@ -81,7 +82,17 @@ impl Crew {
         self.send(Request::get("/can_stop_brokers?brokers=1")).await;
         let topic = json!({ "name": "beside-a-lag", "partitions": 4, "replicationFactor": 2 });
         self.send(Request::post("/create_topic", topic)).await;
-        Ok(())
+        let epoch = || {
+            let running = |it: &&RegisterBrokerRecord| !it.is_fenced;
+            self.site.look(|image| Some(image.brokers.get(&1).filter(running)?.broker_epoch))
+        };
+        let before = epoch();
+        self.begin(1, Fault::Stop);
+        let has_stopped = || {
+            let waits = before.is_some() && epoch() == before;
+            if waits { Err("a shutdown waits for a broker that lags".to_owned()) } else { Ok(()) }
+        };
+        self.site.cluster.wait_for(NOTICE_LIMIT, has_stopped).await
     }
 
     /// A broker is ahead of the log for a while. It stays refused after the offsets have caught up.

@@ -31,7 +31,7 @@ impl Model {
         let mut next = it.clone();
         next.replicas = it.origin();
         for id in &it.replicas {
-            let stays = it.isr.contains(id) || it.elr.contains(id) || !is_known(*id);
+            let stays = it.isr.contains(id) || self.has_left_complete(it, *id) || !is_known(*id);
             next.replicas.extend((stays && !it.origin().contains(id)).then_some(id));
         }
         require(it.replicas.contains(&full) && !next.replicas.contains(&full))?;

@@ -141,7 +141,8 @@ impl Model {
         let mut next = before.clone();
         next.replicas.retain(|id| target.contains(id) || before.origin().contains(id));
         next.isr.retain(|id| next.replicas.contains(id));
-        self.may_shrink(before, &next.isr).then_some(())?;
+        let stays = |id: &u32| next.replicas.contains(id) || !self.has_left_complete(before, *id);
+        (self.may_shrink(before, &next.isr) && before.replicas.iter().all(stays)).then_some(())?;
         next.aim(target);
         self.settle_safely(&mut next);
         Some(next)

@@ -115,7 +115,8 @@ impl Promises {
         ensure(is_open, "a cordoned broker gets a replica")?;
         if let Some(JobChange::CancelMove { .. }) = super::super::job_change_in(content) {
             let origin = old.origin();
-            let mut needed = origin.iter().chain(&old.isr).chain(&old.elr);
+            let members = old.replicas.iter().filter(|id| before.has_left_complete(old, **id));
+            let mut needed = origin.iter().chain(&old.isr).chain(members);
             let is_whole = needed.all(|id| new.replicas.contains(id));
             let is_led = old.leader.is_some() && new.leader == old.leader;
             ensure(is_whole && is_led, "the cancel of a move drops a replica that may be needed")?;

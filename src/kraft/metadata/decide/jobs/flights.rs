@@ -133,6 +133,11 @@ impl<'a> Decider<'a> {
         let mut next = before.clone();
         next.all.retain(|id| target.contains(id) || flight.origin.contains(id));
         next.isr.retain(|id| next.all.contains(id));
+        let key = (self.state.topics[row.topic()].fields.uuid, row.partition_id());
+        let mut dropped = before.all.iter().filter(|id| !next.all.contains(id));
+        if dropped.any(|id| self.state.has_left_complete(&key, *id)) {
+            return None;
+        }
         if flight.is_restored
             || before.leader.is_none()
             || self.is_unsafe(row, &flight.origin, &before, &next)

@@ -35,8 +35,9 @@ impl Decider<'_> {
         let (lists, origin) = (row.lists(), state.origin_of(&key));
         // Such a broker may have messages of a history that this cluster has not seen.
         let is_unknown = |id: BrokerId| state.is_awaited(id) || state.misses_records(id);
-        let is_needed =
-            |id: &BrokerId| lists.isr.contains(id) || lists.elr.contains(id) || is_unknown(*id);
+        let is_needed = |id: &BrokerId| {
+            lists.isr.contains(id) || state.has_left_complete(&key, *id) || is_unknown(*id)
+        };
         let new = lists.all.iter().copied().filter(|id| !origin.contains(id));
         let (kept, dropped): (Vec<_>, Vec<_>) = new.partition(is_needed);
         if !dropped.contains(&broker) || jobs.flight(&key).is_some() || jobs.is_forced(key, broker)
