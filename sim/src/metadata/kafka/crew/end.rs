@@ -22,6 +22,7 @@ use crate::metadata::actor::Actor;
 use crate::metadata::jobs;
 use crate::metadata::model::Model;
 use crate::record::Violation;
+use crate::record::request::Request;
 use crate::world::env::SimEnv;
 
 impl Crew {
@@ -39,6 +40,7 @@ impl Crew {
         let cluster = &self.site.cluster;
         if !cluster.is_unrecoverable() && !heals && self.check_findings().await? {
             self.await_recovery(false).await?;
+            jobs::ask(self, Request::get("/describe_health")).await;
         }
         self.reserve(true);
         if !cluster.is_unrecoverable() && !heals {

@@ -130,7 +130,7 @@ impl Crew {
         });
         let wishes = large.filter_map(|it| {
             let second = (1..=self.count()).find(|new| *new != id && !it.replicas.contains(new));
-            let mut target = it.replicas[1..].to_vec();
+            let mut target = it.replicas[usize::from(below(3) > 0)..].to_vec();
             target.extend(second.filter(|_| below(2) == 0).into_iter().chain([id]));
             Some(Wish { key: (it.topic, it.id), topic: model.topic_name(it.topic)?, target })
         });
