@@ -62,7 +62,7 @@ fn candidate(listing: &Listing, it: &PartitionRecord, unclean: bool) -> Result<B
     match (active, it.replicas.first()) {
         (Some(id), _) if unclean => Ok(id),
         (None, _) | (_, None) => Err(format!(
-            "no replica is active; start one of {}, or give up the records: move the partition, and elect with --unclean",
+            "no replica is active; start the brokers {}, or run `yakt brokers repair` for those that are lost",
             ids(&it.replicas)
         )),
         (Some(id), Some(first)) if id == *first && it.isr.contains(first) => Ok(id),

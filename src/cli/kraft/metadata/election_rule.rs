@@ -26,14 +26,14 @@ pub(crate) enum Rule {
     Kafka,
 }
 
-fn describe(rule: ElectionRule) -> String {
+fn describe(rule: ElectionRule, verb: &str) -> String {
     let effect = match rule {
         ElectionRule::Safe => "a partition waits until the logs of its last full ISR are compared",
         ElectionRule::Kafka => {
             "the last leader of a partition may return without a comparison of logs"
         }
     };
-    format!("the rule is {}: after crashes, {effect}", rule.as_str())
+    format!("the rule {verb} {}: after crashes, {effect}", rule.as_str())
 }
 
 pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
@@ -42,7 +42,7 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         Command::Show => {
             let rule =
                 client.health().await?.election_rule.ok_or("only Kafka mode has this rule")?;
-            return common.print_answer(&json!({ "rule": rule }), describe(rule));
+            return common.print_answer(&json!({ "rule": rule }), describe(rule, "is"));
         }
         Command::Set { rule: Rule::Safe } => ElectionRule::Safe,
         Command::Set { rule: Rule::Kafka } => {
@@ -53,5 +53,6 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         }
     };
     client.alter_election_rule(rule).await?;
-    common.print_change(&json!({ "rule": rule }), describe(rule))
+    let verb = if common.dry_run { "would be" } else { "is" };
+    common.print_change(&json!({ "rule": rule }), describe(rule, verb))
 }

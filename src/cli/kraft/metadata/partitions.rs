@@ -32,7 +32,7 @@ pub(crate) enum Command {
         /// The brokers that hold the partition afterwards, the preferred leader first
         #[arg(long, value_name = "ID,…", value_delimiter = ',', required = true)]
         to: Vec<BrokerRef>,
-        /// Move it even if that fills a disk, or deletes replicas of an offline partition
+        /// Move it even if that fills a disk, or immediately deletes replicas of an offline partition
         #[arg(long)]
         force: bool,
     },
@@ -66,11 +66,7 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
             let record: Stamped<PartitionRecord> =
                 client.change("/reassign_partition", &request).await?;
             let waits = record.fields.leader.is_none();
-            let note = if waits {
-                " once it has a leader; see `yakt partitions elect --help`"
-            } else {
-                ""
-            };
+            let note = if waits { " once it has a leader; see `yakt health`" } else { "" };
             common
                 .print_change(&record, format_args!("partition {partition} of {topic} moves{note}"))
         }
