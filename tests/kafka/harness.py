@@ -92,7 +92,8 @@ class Process:
         with self.log.open("ab") as log:
             self.begin = log.tell()
             words = [str(word) for word in self.command]
-            self.child = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=log, stderr=log)
+            # Kafka's test jars write a log into the working directory.
+            self.child = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=log, stderr=log, cwd=self.log.parent)
         return self
 
     def output(self):
