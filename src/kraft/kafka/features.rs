@@ -43,7 +43,8 @@ impl<E: Env> Front<E> {
             request.updates.iter().map(|it| (it.name.as_str(), it)).collect();
         let updated = async {
             self.lead_for(call, acl::ALTER)?;
-            let updates = last.values().map(|it| update(it)).collect::<Result<_, _>>()?;
+            let updates = last.values().map(|it| update(it)).collect::<Result<Vec<_>, _>>()?;
+            self.service.await_minimum(&updates).await;
             self.write(Command::UpdateFeatures(updates), request.validate_only).await
         };
         let updated = updated.await.map_err(|fault| match fault.code {

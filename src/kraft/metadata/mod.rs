@@ -87,7 +87,7 @@ pub(crate) use self::command::{Claim, Fallbacks, Harm, KafkaVoter, Position};
 pub use self::command::{ElectionRule, Incarnation, JobAction, JobScope, LeaderChoice};
 pub(crate) use self::config::{ConfigDescription, ConfigSource};
 pub(crate) use self::config::{check_metrics_request, is_secret, stored_number};
-pub(crate) use self::feature::{KRAFT_VERSION, METADATA_VERSION, level};
+pub(crate) use self::feature::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, level};
 pub(crate) use self::guard_rails::is_internal;
 pub use self::guard_rails::{GuardRails, GuardRailsChange};
 pub(crate) use self::internal::*;

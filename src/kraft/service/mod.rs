@@ -14,6 +14,7 @@
 //! | `health`, `metrics` | the problems and the numbers of the cluster |
 //! | `write`, `signing` | the way of every change into the log, and its author |
 //! | `holds` | the changes that wait after a loss of metadata |
+//! | `files` | the changes that wait for the files of new brokers |
 //! | `stop` | whether brokers can stop |
 //! | `poll` | snapshots and diffs by cluster time |
 //! | `feed`, `selection` | every record, in order |
@@ -39,6 +40,7 @@ mod deadline;
 mod elections;
 mod error;
 mod feed;
+mod files;
 mod healing;
 mod health;
 mod holds;

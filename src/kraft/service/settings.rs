@@ -92,12 +92,13 @@ impl<E: Env> Service<E> {
         request: UpdateFeatureRequest,
         options: WriteOptions,
     ) -> Result<Record, ServiceError> {
-        let change = Change::UpdateFeature(UpdateFeature {
+        let update = UpdateFeature {
             name: request.name,
             level: request.feature_level,
             allow_downgrade: request.allow_downgrade.unwrap_or_default(),
-        });
-        self.write(change, options).await
+        };
+        self.await_minimum(std::slice::from_ref(&update)).await;
+        self.write(Change::UpdateFeature(update), options).await
     }
 
     /// Gives a broker one producer id.

@@ -1,24 +1,15 @@
 //! The operations on topics.
 
-use std::time::Duration;
-
 use super::deadline::Deadline;
 use super::{Service, ServiceError, WriteOptions};
 use crate::env::{Env, rt};
 use crate::kraft::api::{CreatePartitionsRequest, CreateTopicRequest, Replicas};
 use crate::kraft::metadata::{
-    BrokerRef, Change, CreatePartitions, CreateTopic, DeleteTopic, Layout, Record,
-    RegisterBrokerRecord, Rejection, RejectionCode, Stamped, State, TopicRecord, Uuid,
+    BrokerRef, Change, CreatePartitions, CreateTopic, DeleteTopic, Layout, Record, Rejection,
+    RejectionCode, Stamped, State, TopicRecord, Uuid,
 };
-use crate::machine::Replicated;
 use crate::node::Consistency;
 use crate::quote::quoted;
-
-/// Longest wait of a new topic for the defaults in the brokers' files.
-const DEFAULTS_PATIENCE: Duration = Duration::from_secs(1);
-
-/// No topic waits for a broker that has been active for this long.
-const FIRST_ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
 /// The topic with this UUID or name. `urn:uuid:UUID` and `name:NAME` say which is meant: no name
 /// contains a colon.
@@ -91,28 +82,6 @@ impl<E: Env> Service<E> {
                               send only one of them";
                 Err(ServiceError::Invalid(reason.to_owned()))
             }
-        }
-    }
-
-    /// Waits briefly for the first file of a broker, if a new topic takes a default from there.
-    pub(crate) async fn await_defaults(&self, needs_partitions: bool, needs_factor: bool) {
-        let needed =
-            [("num.partitions", needs_partitions), ("default.replication.factor", needs_factor)];
-        let is_open = |state: &Replicated<State>| {
-            let is_unknown =
-                |name| state.leaves_to_files(name) && state.highest_in_files(name).is_none();
-            // A broker that has just become active answers within moments.
-            let is_new = |it: &Stamped<RegisterBrokerRecord>| {
-                it.fields.is_active()
-                    && state.log_access(it.fields.broker_id).is_none()
-                    && state.last_stamp() < it.timestamp + FIRST_ANSWER_LIMIT
-            };
-            needed.iter().any(|(name, is_needed)| *is_needed && is_unknown(name))
-                && state.brokers().any(|it| is_new(it))
-        };
-        if self.node().image().is_some_and(|it| is_open(&it.state)) {
-            let answered = self.node().wait_for(|it| !is_open(&it.state));
-            rt::timeout::<E, _>(DEFAULTS_PATIENCE, Box::pin(answered)).await;
         }
     }
 
