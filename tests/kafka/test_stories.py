@@ -62,8 +62,9 @@ class Stories(unittest.TestCase):
         self.play(Outage([PowerLoss({1: "last", 2: "nothing", 3: "nothing"}, with_nodes=False)], [[1], [2, 3]]))
 
     def test_a_log_in_the_tier_wins_an_election(self):
-        steps = [Stop([1]), PowerLoss({2: "nothing", 3: "nothing"}, with_nodes=False)]
-        self.play(Outage(steps, [[2, 3, 1]]), security="open", tiers=True)
+        """Broker 3 returns with an empty log. The last batches of the others are only in the tier."""
+        steps = [Stop([2]), *(PowerLoss({it: "nothing"}, with_nodes=False) for it in (1, 3))]
+        self.play(Outage(steps, [[3, 1, 2]], absent=(3, "new-disks")), security="open", tiers=True)
 
     def test_brokers_that_reload_their_stores_are_named_and_can_restart(self):
         self.play(NewAuthority(reloads=True), security="ca", nodes=3)
