@@ -12,6 +12,7 @@ use std::time::Duration;
 
 pub(super) use self::end::{ask, finish, wind_up};
 pub(super) use self::operator::{Operator, extend, extend_for_healing};
+pub(super) use self::requests::steer;
 use super::check::with_oracle;
 use super::model::Model;
 use super::model::jobs::Promises;

@@ -52,7 +52,7 @@ pub(super) fn cordon(brokers: impl Serialize, is_cordoned: bool) -> Request {
     Request::post("/cordon_brokers", json!({ "brokers": brokers, "cordoned": is_cordoned }))
 }
 
-pub(super) fn steer(id: u64, action: &str) -> Request {
+pub(in crate::metadata) fn steer(id: u64, action: &str) -> Request {
     Request::post("/alter_job", json!({ "id": id, "action": action }))
 }
 

@@ -186,9 +186,16 @@ fn power_cut(rng: &mut SeededRng, topic: u32) -> Vec<Step> {
     steps.extend(hidden.map(|id| begin(id, pick(rng, &[Fault::Forbid, Fault::Refusing]))));
     steps.push(Step::Wait(pick(rng, &[0, 4_000])));
     brokers.shuffle(rng);
-    for broker in brokers {
-        steps.extend([mend(broker), Step::Wait(pick(rng, &[0, 0, 5_000]))]);
+    for broker in &brokers {
+        steps.extend([mend(*broker), Step::Wait(pick(rng, &[0, 0, 5_000]))]);
     }
+    // A broker that has answered loses its log, while the nodes still wait for the hidden one.
+    let other = hidden.and_then(|id| brokers.iter().copied().find(|it| *it != id));
+    steps.extend(
+        other.filter(|_| rng.random()).into_iter().flat_map(|id| {
+            [Step::Wait(4_000), begin(id, Fault::LoseDisk), Step::Wait(500), mend(id)]
+        }),
+    );
     // The longer time outlasts the wait for a broker that opens its port.
     steps.extend(
         hidden

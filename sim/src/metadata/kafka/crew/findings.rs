@@ -10,7 +10,7 @@ use super::super::configs::RETENTION;
 use super::super::plan::Fault;
 use super::{Crew, name};
 use crate::load::client::Client;
-use crate::metadata::jobs;
+use crate::metadata::jobs::{self, Brokers, steer};
 use crate::record::request::Request;
 use crate::record::{Violation, hosts};
 use crate::world::env::SimEnv;
@@ -23,8 +23,9 @@ const LASTING: Duration = Duration::from_secs(2);
 
 const BROKER: i32 = 3;
 
-/// A topic that no schedule has.
+/// Two topics that no schedule has.
 const TOPIC: u32 = 999;
+const JOB_TOPIC: u32 = 998;
 
 impl Crew {
     /// Returns whether it has disturbed a broker. Three runs in eight do.
@@ -33,11 +34,13 @@ impl Crew {
             let model = judge.model();
             (model.keeps_findings() && !model.has_inherited(), model.has_safe_rule())
         });
-        match madsim::runtime::Handle::current().seed() / 2 % 8 {
+        let seed = madsim::runtime::Handle::current().seed();
+        match seed / 2 % 8 {
             _ if !is_possible || self.site.cluster.has_rotten() => return Ok(false),
             1 => self.check_lag().await?,
             3 if is_safe => {
-                self.begin(BROKER, Fault::Refusing);
+                self.create_own_topic().await;
+                self.begin(BROKER, if seed % 2 == 1 { Fault::Forbid } else { Fault::Refusing });
                 self.expect_problem("unreadable_broker").await?;
             }
             5 => self.check_witness().await?,
@@ -99,6 +102,7 @@ impl Crew {
     async fn check_witness(&self) -> Result<(), Violation> {
         let (site, cluster) = (&self.site, &self.site.cluster);
         self.create_own_topic().await;
+        let job = self.pause_new_job().await;
         for is_ahead in [true, false] {
             {
                 let mut disk = site.disk(BROKER).lock();
@@ -123,8 +127,38 @@ impl Crew {
                 )));
             }
         }
+        if let Some(id) = job {
+            self.check_job_waits(id).await?;
+        }
         self.send(Request::post("/dismiss_broker", json!({ "brokerId": BROKER }))).await;
         yakt::sometimes!("an operator dismisses a broker with lost records", true);
-        cluster.settle_under_load(cluster.size()).await
+        cluster.settle_under_load(cluster.size()).await?;
+        jobs::wind_up(self).await
+    }
+
+    /// Returns the id of a paused job that has moves left. `None` if the cluster refuses it.
+    async fn pause_new_job(&self) -> Option<u64> {
+        let (topic, configs) = (name(JOB_TOPIC), [(RETENTION.to_owned(), "-1".to_owned())]);
+        self.create(topic.clone(), vec![vec![1]; 4], configs.into()).await;
+        let body =
+            json!({ "kind": "replicate", "topic": topic, "replicationFactor": 2, "maxMoves": 1 });
+        let id = jobs::ask(self, Request::post("/start_job", body)).await?["id"].as_u64()?;
+        jobs::ask(self, steer(id, "pause")).await.map(|_| id)
+    }
+
+    async fn check_job_waits(&self, id: u64) -> Result<(), Violation> {
+        let replicas = || {
+            let model = self.model();
+            let own = |it| model.topic_name(it) == Some(name(JOB_TOPIC));
+            let partitions = model.partitions.iter().filter(|it| own(it.topic));
+            partitions.map(|it| it.replicas.len()).sum::<usize>()
+        };
+        let before = replicas();
+        jobs::ask(self, steer(id, "resume")).await;
+        rt::sleep::<SimEnv>(LASTING).await;
+        if replicas() > before {
+            return Err(Violation::safety("findings: a job begins a move after a loss"));
+        }
+        Ok(())
     }
 }

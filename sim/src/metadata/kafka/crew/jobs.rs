@@ -84,6 +84,7 @@ impl Crew {
         let (cluster, broker) = (&self.site.cluster, id.cast_signed());
         let bytes: u64 = wishes.iter().map(|it| size(self.site.disks(), it.key)).sum();
         self.change_space(broker, |it| it.is_stalled = true);
+        let had_cancel = self.reports_cancel(id).await;
         for room in [bytes - UNIT / 2, bytes + UNIT / 2] {
             self.leave_room(broker, room.cast_signed());
             rt::sleep::<SimEnv>(REPORT_AGE).await;
@@ -92,6 +93,9 @@ impl Crew {
         }
         rt::sleep::<SimEnv>(REPORT_AGE).await;
         self.check_fit(id, &wishes).map_err(Violation::safety)?;
+        if !had_cancel && self.reports_cancel(id).await {
+            return Err(Violation::safety("disks: a move that never fitted has begun"));
+        }
 
         let leader = cluster.wait_for_leader().await?;
         self.leave_room(broker, -(UNIT / 2).cast_signed());
@@ -103,10 +107,8 @@ impl Crew {
         cluster.settle_under_load(cluster.size()).await?;
         rt::sleep::<SimEnv>(REPORT_AGE).await;
         self.check_fit(id, &wishes).map_err(Violation::safety)?;
-        let health = jobs::ask(self, Request::get("/describe_health")).await.unwrap_or_default();
-        let mut warnings = health["warnings"].as_array().into_iter().flatten();
-        if !warnings.any(|it| it["kind"] == "cancelled_move" && it["brokers"] == json!([id])) {
-            return Err(Violation::safety(format!("disks: a move was cancelled, but {health}")));
+        if !self.reports_cancel(id).await {
+            return Err(Violation::safety("disks: the health does not name a cancelled move"));
         }
         yakt::sometimes!("a manual move that no longer fits is cancelled", true);
 
@@ -120,6 +122,13 @@ impl Crew {
         }
         self.change_space(broker, |it| it.is_stalled = false);
         jobs::wind_up(self).await
+    }
+
+    /// Whether the health warns of a move to broker `id` that the leader has cancelled.
+    async fn reports_cancel(&self, id: u32) -> bool {
+        let health = jobs::ask(self, Request::get("/describe_health")).await.unwrap_or_default();
+        let mut warnings = health["warnings"].as_array().into_iter().flatten();
+        warnings.any(|it| it["kind"] == "cancelled_move" && it["brokers"] == json!([id]))
     }
 
     /// Moves of large partitions to broker `id`. Some have a second new replica, which gets in sync.
