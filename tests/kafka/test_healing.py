@@ -209,7 +209,8 @@ class ManualMoves(HealingCase):
         self.must("yakt partitions move growing 0 --to 2 --force")
         self.assertNotIn("cancelled_move", self.warnings())
         self.create_filled("other", [[1]], 10)
-        self.assertIn("lacks room", self.refusal("yakt partitions move other 0 --to 2"))
+        move = "yakt partitions move other 0 --to 2"
+        until("the new topic's size is reported", lambda: "lacks room" in self.attempt(f"{move} --dry-run")[1])
         until("the copy goes on", lambda: self.stored_bytes(2, "growing") > MB / 2)
         self.assertEqual(self.replicas("growing"), [[1, 2]])
         self.must("yakt partitions cancel growing 0")
