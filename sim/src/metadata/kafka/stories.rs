@@ -175,27 +175,27 @@ fn last_replica(rng: &mut SeededRng, topic: u32) -> Vec<Step> {
     steps
 }
 
-/// All replicas lose power, and return in any order. For a while, the nodes may be unable to ask one.
+/// All replicas crash, and return in any order. For a while, the nodes may be unable to ask one.
 fn power_cut(rng: &mut SeededRng, topic: u32) -> Vec<Step> {
     let mut brokers = shuffled(rng)[..pick(rng, &[2, 2, 3])].to_vec();
     let unclean = pick(rng, &["false", "false", "true"]);
     let mut steps = filled(topic, &brokers, pick(rng, &["1", "2", "2"]), unclean);
     steps.extend([produce(topic), produce(topic)]);
-    steps.extend(brokers.iter().map(|id| begin(*id, Fault::LosePower)));
-    let hidden = rng.random::<bool>().then(|| pick(rng, &brokers));
+    // Usually one log stays whole, so that a wrong choice loses something.
+    let whole = rng.random_ratio(3, 4).then_some(brokers[0]);
+    let crash = |id| if whole == Some(id) { Fault::Kill } else { Fault::LosePower };
+    steps.extend(brokers.iter().map(|id| begin(*id, crash(*id))));
+    let hidden = pick(rng, &[None, Some(brokers[0]), Some(brokers[0]), Some(brokers[1])]);
     steps.extend(hidden.map(|id| begin(id, pick(rng, &[Fault::Forbid, Fault::Refusing]))));
     steps.push(Step::Wait(pick(rng, &[0, 4_000])));
     brokers.shuffle(rng);
     for broker in &brokers {
         steps.extend([mend(*broker), Step::Wait(pick(rng, &[0, 0, 5_000]))]);
     }
-    // A broker that has answered loses its log, while the nodes still wait for the hidden one.
-    let other = hidden.and_then(|id| brokers.iter().copied().find(|it| *it != id));
-    steps.extend(
-        other.filter(|_| rng.random()).into_iter().flat_map(|id| {
-            [Step::Wait(4_000), begin(id, Fault::LoseDisk), Step::Wait(500), mend(id)]
-        }),
-    );
+    // The best log is lost after its broker has answered, while the nodes wait for the hidden one.
+    if let Some(id) = whole.filter(|id| hidden.is_some_and(|it| it != *id)) {
+        steps.extend([Step::Wait(4_000), begin(id, Fault::LoseDisk), Step::Wait(500), mend(id)]);
+    }
     // The longer time outlasts the wait for a broker that opens its port.
     steps.extend(
         hidden
