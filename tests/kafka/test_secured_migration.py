@@ -78,7 +78,7 @@ class LateVoterWithAcls(MigrationCase):
         self.wait_until_ready("takeover")
         run(self.kafka_command("takeover", "--yes"))
         others = ",".join(str(it.number) for it in self.controllers[:2])
-        warning = run(self.kafka_command("handback", "--dry-run", "--controllers", others))
+        warning = run(self.kafka_command("handback", "--dry-run", "--controllers", others, "--stopped", late.number))
         self.assertIn(f"controller {late.number}: left out while silent", warning)
         self.start_servers(late)
         until("all voters are proven", lambda: all(it.get("sealed") for it in self.migration()["controllers"]))
