@@ -98,7 +98,7 @@ class SilentVoter(SealCase):
         # None of these three commands stores its confirmation.
         self.expect("handback --controllers 0,1,7 --stopped 2", 1, "Nothing was changed")
         status, output = self.answer("n", "handback --controllers 0,1 --stopped 2")
-        self.assertRegex(f"{status} {output}", r"(?s)^1 .*Return the lead.*nothing was changed")
+        self.assertRegex(f"{status} {output}", r"(?s)^1 .*controller 2: left out while silent.*Return the lead.*nothing was changed")
         self.expect("handback --controllers 0,1 --stopped 2 --dry-run", 0, "all checks passed")
         self.expect("handback --controllers 0,1 --yes", 1, "add --stopped 2")
         self.expect("retire 2", 0, "no signpost among 2")

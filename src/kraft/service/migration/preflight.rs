@@ -30,6 +30,9 @@ const _: () = assert!(SETTLING.as_secs() < ARRIVAL_LIMIT.as_secs(), "a handback 
 /// Kafka's controllers elect a leader, or find a new one of YAKt, well within this time.
 pub(crate) const SETTLING: Duration = Duration::from_secs(10);
 
+/// Begins a line that is no obstacle, in the refusal of a handback that `--stopped` can end.
+pub(crate) const WARNING_MARK: &str = "warning: ";
+
 /// The fault and the repair of a controller whose log shows this `sign` of another history.
 pub(crate) fn foreign_log(sign: &str) -> String {
     format!(

@@ -16,6 +16,7 @@ use crate::env::TokioEnv;
 use crate::kraft::api::{ForeignController, KafkaMigration, MigrationPhase};
 use crate::kraft::client::{Client, ClientError};
 use crate::kraft::metadata::BrokerId;
+use crate::kraft::service::preflight::WARNING_MARK;
 
 mod status;
 
@@ -185,11 +186,16 @@ impl Command {
                                 .iter()
                                 .any(|id| line.ends_with(&format!("--stopped {id}")))
                     };
-                    let all: Vec<_> = detail.lines().filter(|line| !is_confirmed(line)).collect();
+                    let (marked, all): (Vec<_>, Vec<_>) = detail
+                        .lines()
+                        .filter(|line| !is_confirmed(line))
+                        .partition(|line| line.starts_with(WARNING_MARK));
                     if all.is_empty()
                         && let Some(now) = client.kafka_status().await?.migration
                     {
-                        return Ok(now);
+                        let texts = marked.iter().filter_map(|it| it.strip_prefix(WARNING_MARK));
+                        let warnings = texts.map(str::to_owned).collect();
+                        return Ok(KafkaMigration { warnings, ..now });
                     }
                     let text =
                         format!("Nothing was changed. Repair these first:\n- {}", all.join("\n- "));

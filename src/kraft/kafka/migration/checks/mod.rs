@@ -17,13 +17,15 @@ use std::time::Duration;
 
 use futures_util::future::join;
 
-use self::findings::Findings;
+use self::findings::{Culprit, Findings};
 use crate::codec::encode_versioned;
 use crate::env::{Env, rt};
 use crate::kraft::kafka::archive::PROFILE_REQUEST;
 use crate::kraft::kafka::front::Front;
 use crate::kraft::metadata::{KafkaMode, Phase, State, Switch};
-use crate::kraft::service::preflight::{Details, MigrationRequest, Preflight, Report, Verdict};
+use crate::kraft::service::preflight::{
+    Details, MigrationRequest, Preflight, Report, Verdict, WARNING_MARK,
+};
 use crate::node::ServiceFuture;
 
 mod findings;
@@ -91,6 +93,12 @@ impl<E: Env> Front<E> {
                 .await;
                 found.warnings.extend(self.dangers_under_kafka(state, &voters));
                 found.warnings.extend(self.danger_of_stopped_voters(state));
+                // A trial with `--stopped` gets only this refusal, and the operator decides by it.
+                if !self.possibly_deaf(state, |_| true).is_empty() {
+                    for text in found.warnings.clone() {
+                        found.passing(Culprit::Cluster, format!("{WARNING_MARK}{text}"));
+                    }
+                }
                 Switch::Yield { voters, node: self.own.node }
             }
             MigrationRequest::Thaw => {
