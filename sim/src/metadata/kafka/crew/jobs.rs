@@ -137,9 +137,11 @@ impl Crew {
         let large = model.partitions.iter().filter(|it| {
             !it.replicas.contains(&id) && size(self.site.disks(), (it.topic, it.id)) >= UNIT
         });
+        // Otherwise, the cancel of any other move would make room for those that only add.
+        let all_add = below(3) == 0;
         let wishes = large.filter_map(|it| {
             let second = (1..=self.count()).find(|new| *new != id && !it.replicas.contains(new));
-            let mut target = it.replicas[usize::from(below(3) > 0)..].to_vec();
+            let mut target = it.replicas[usize::from(!all_add && below(3) > 0)..].to_vec();
             target.extend(second.filter(|_| below(2) == 0).into_iter().chain([id]));
             Some(Wish { key: (it.topic, it.id), topic: model.topic_name(it.topic)?, target })
         });
