@@ -16,7 +16,7 @@ use super::migration::link::Link;
 use super::number::{int, long};
 use super::protocol::code;
 use super::protocol::logs::{
-    ListOffsetsRequest, LogFetchRequest, ReadTopic, SoughtOffset, SoughtTopic,
+    ListOffsetsRequest, LogFetchRequest, LogFetchResponse, ReadTopic, SoughtOffset, SoughtTopic,
 };
 use super::protocol::quorum::{FetchPartition, FetchedPartition};
 use crate::env::{Env, rt};
@@ -228,11 +228,15 @@ async fn read_epochs<E: Env>(
             }
         }
     }
-    match (has_moved, answer.error, u64::try_from(answer.throttle_ms)) {
-        (true, ..) => Ok(Duration::ZERO),
-        (false, code::NONE, Ok(millis @ 1..)) => Ok(Duration::from_millis(millis)),
-        (false, code::NONE, _) => Err("it answers Fetch without partitions".into()),
-        (false, error, _) => Err(format!("it answers Fetch with the error {error}")),
+    if has_moved { Ok(Duration::ZERO) } else { throttle_of(&answer) }
+}
+
+/// The time to wait after an `answer` without partitions. Only a quota is a good reason for one.
+pub(super) fn throttle_of(answer: &LogFetchResponse) -> Result<Duration, String> {
+    match (answer.error, u64::try_from(answer.throttle_ms)) {
+        (code::NONE, Ok(millis @ 1..)) => Ok(Duration::from_millis(millis)),
+        (code::NONE, _) => Err("it answers Fetch without partitions".into()),
+        (error, _) => Err(format!("it answers Fetch with the error {error}")),
     }
 }
 

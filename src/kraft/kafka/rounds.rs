@@ -11,7 +11,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
 use super::front::Front;
-use super::log_ends::{CALL_LIMIT, epoch_request};
+use super::log_ends::{CALL_LIMIT, epoch_request, throttle_of};
 use super::migration::link::Link;
 use super::protocol::admin::{ConfigQuery, DescribeConfigsRequest, DescribedConfig};
 use super::protocol::quorum::FetchPartition;
@@ -49,8 +49,14 @@ struct Visit<I> {
     due: I,
     /// The start of the first call in a row that has failed.
     failing_since: Option<I>,
-    /// The first topic of the next call.
-    next_topic: Option<TopicName>,
+    next: Portion,
+}
+
+/// The topics of the next call.
+struct Portion {
+    first: Option<TopicName>,
+    /// Their largest number. A quota may let only a small answer pass.
+    width: usize,
 }
 
 impl<E: Env> Front<E> {
@@ -75,7 +81,8 @@ impl<E: Env> Front<E> {
                 if !state.can_note(broker) || state.is_awaited(it.broker_id) {
                     continue;
                 }
-                let first = || Visit { broker, due: now, failing_since: None, next_topic: None };
+                let next = || Portion { first: None, width: TOPICS_MAX };
+                let first = || Visit { broker, due: now, failing_since: None, next: next() };
                 let known = visits.entry(it.broker_id).or_insert_with(|| Some(first()));
                 let due = known.take_if(|it| {
                     calls.len() < CALLS_MAX && (it.due <= now || it.broker != broker)
@@ -100,7 +107,7 @@ impl<E: Env> Front<E> {
 
     async fn visit(&self, term: Term, mut visit: Visit<rt::Instant<E>>) -> Visit<rt::Instant<E>> {
         let (begun, id) = (rt::now::<E>(), visit.broker.broker_id);
-        let (file, obstacle) = match Box::pin(self.call_broker(id, &mut visit.next_topic)).await {
+        let (file, obstacle) = match Box::pin(self.call_broker(id, &mut visit.next)).await {
             Ok((file, access)) => (file, access.err()),
             Err(reason) => (None, Some(reason)),
         };
@@ -143,26 +150,35 @@ impl<E: Env> Front<E> {
         node.propose_extension_in(term, &change, CHANGE_LIMIT).await.is_ok()
     }
 
-    /// The file of `broker`, and whether it lets this node read the topics from `next_topic` on.
+    /// The file of `broker`, and whether it lets this node read the topics of `portion`.
     async fn call_broker(
         &self,
         broker: BrokerId,
-        next_topic: &mut Option<TopicName>,
+        portion: &mut Portion,
     ) -> Result<(Option<BrokerFile>, Result<(), String>), String> {
         let mut link = self.link_to_broker(&self.own_view()?.state, broker).await?;
         let file = read_file(&mut link, broker).await?;
-        let (topics, next) =
-            self.own_view()?.state.replicated_topics(broker, next_topic.as_ref(), TOPICS_MAX);
+        let (mut topics, after) =
+            self.own_view()?.state.replicated_topics(broker, portion.first.as_ref(), TOPICS_MAX);
+        let next = topics.get(portion.width).cloned().or(after);
+        topics.truncate(portion.width);
         // A broker checks the rights before it finds that there is no such partition.
         let unknown = || vec![FetchPartition { index: i32::MAX, ..FetchPartition::default() }];
         let request = epoch_request(topics.iter().map(|it| (it.to_string(), unknown())).collect());
         let answer = link.call(&request, 12, CALL_LIMIT).await?;
+        // A throttled answer is empty, and so hides a refusal.
+        if answer.topics.is_empty() && !topics.is_empty() {
+            portion.width = topics.len().div_ceil(2);
+            throttle_of(&answer)?;
+            return Err("a quota throttles every Fetch of the nodes".to_owned());
+        }
+        portion.width = (2 * portion.width).min(TOPICS_MAX);
         let is_refused = |name: &&TopicName| {
             let own = answer.topics.iter().filter(|it| it.name == name.as_str());
             own.flat_map(|it| &it.partitions).any(|it| it.error == code::TOPIC_AUTHORIZATION_FAILED)
         };
         let refused = topics.iter().find(is_refused);
-        *next_topic = refused.cloned().or(next);
+        portion.first = refused.cloned().or(next);
         let refusal =
             refused.map(|name| format!("it does not allow the nodes Read on the topic {name}"));
         Ok((file, refusal.map_or(Ok(()), Err)))
