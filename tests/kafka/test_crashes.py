@@ -128,6 +128,24 @@ class Crashes(Estate):
         until("the last leader returns", lambda: self.leader_of("ruled"))
         self.assertRegex(until("health passes", self.passing_health), "cannot read the logs of broker 1")
 
+    @slow
+    def test_a_quota_hides_no_missing_right(self):
+        """An answer about all topics exceeds the quota of a whole window."""
+        self.flags = AUTHORIZER_FLAGS
+        first, _ = self.start(further=AUTHORIZER)
+        tools = Toolbox(self).start()
+        words = ["--entity-type", "clients", "--entity-default", "--add-config", "consumer_byte_rate=100"]
+        tools.call("ConfigCommand", "--bootstrap-server", first.addr, "--alter", *words)
+        for number in range(60):
+            self.create(f"t{number}", [1, 2])
+        # The quota alone is no problem, in three rounds of calls.
+        for _ in range(45):
+            self.assertEqual(self.get("/describe_health").get("problems", []), [])
+            time.sleep(1)
+        acls = ["AclCommand", "--bootstrap-server", first.addr, "--add", "--topic", "*"]
+        tools.call(*acls, "--allow-principal", "User:ANONYMOUS", "--operation", "Write")
+        self.assertRegex(self.message("unreadable_broker"), "Read on the topic")
+
     def passing_health(self):
         try:
             return self.yakt("health")

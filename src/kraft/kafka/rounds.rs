@@ -172,7 +172,6 @@ impl<E: Env> Front<E> {
             throttle_of(&answer)?;
             return Err("a quota throttles every Fetch of the nodes".to_owned());
         }
-        portion.width = (2 * portion.width).min(TOPICS_MAX);
         let is_refused = |name: &&TopicName| {
             let own = answer.topics.iter().filter(|it| it.name == name.as_str());
             own.flat_map(|it| &it.partitions).any(|it| it.error == code::TOPIC_AUTHORIZATION_FAILED)
@@ -181,6 +180,10 @@ impl<E: Env> Front<E> {
         portion.first = refused.cloned().or(next);
         let refusal =
             refused.map(|name| format!("it does not allow the nodes Read on the topic {name}"));
+        // Otherwise, the next throttle would replace the refusal as the reason.
+        if refusal.is_none() {
+            portion.width = (2 * portion.width).min(TOPICS_MAX);
+        }
         Ok((file, refusal.map_or(Ok(()), Err)))
     }
 }
