@@ -134,7 +134,7 @@ class Crashes(Estate):
         self.flags = AUTHORIZER_FLAGS
         first, _ = self.start(further=AUTHORIZER)
         tools = Toolbox(self).start()
-        words = ["--entity-type", "clients", "--entity-default", "--add-config", "consumer_byte_rate=100"]
+        words = ["--entity-type", "users", "--entity-default", "--add-config", "consumer_byte_rate=100"]
         tools.call("ConfigCommand", "--bootstrap-server", first.addr, "--alter", *words)
         for number in range(60):
             self.create(f"t{number}", [1, 2])
@@ -169,7 +169,7 @@ class Crashes(Estate):
         first.wait()
         tools = Toolbox(self).start()
         for rate, some in ((1_000_000, topics[:30]), (100, topics[30:])):
-            words = ["--entity-type", "clients", "--entity-default", "--add-config", f"consumer_byte_rate={rate}"]
+            words = ["--entity-type", "users", "--entity-default", "--add-config", f"consumer_byte_rate={rate}"]
             tools.call("ConfigCommand", "--bootstrap-server", first.addr, "--alter", *words)
             self.wait_until_current(second)
             for topic in some:
