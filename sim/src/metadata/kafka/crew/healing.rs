@@ -190,20 +190,27 @@ impl Crew {
         format!("broker {id} has {sizes:?} in {:?}", disk.space)
     }
 
-    /// Compares the health with the disks. No harm may be left that one move would lessen.
     async fn check_warnings(&self) -> Checked {
-        let (all, asked_again) =
-            (1..=self.count(), rt::now::<SimEnv>() + SILENCE_LIMIT.saturating_sub(REST));
-        let (model, health) = loop {
-            let model = self.model();
-            let health =
-                jobs::ask(self, Request::get("/describe_health")).await.unwrap_or_default();
-            let mut warnings = health["warnings"].as_array().into_iter().flatten();
-            if rt::now::<SimEnv>() >= asked_again || warnings.all(|it| it["kind"] != "unchecked") {
-                break (model, health);
-            }
+        let asked_again = rt::now::<SimEnv>() + SILENCE_LIMIT.saturating_sub(REST);
+        while !self.compare_with_disks(asked_again).await? {
             self.await_rest().await?;
-        };
+        }
+        Ok(())
+    }
+
+    /// Compares the health with the disks. No harm may be left that one move would lessen. Returns
+    /// `false` if the health or a plan lacks a report before the time `asked_again`.
+    async fn compare_with_disks(
+        &self,
+        asked_again: rt::Instant<SimEnv>,
+    ) -> Result<bool, Violation> {
+        let (all, model) = (1..=self.count(), self.model());
+        let may_lack_report = || rt::now::<SimEnv>() < asked_again;
+        let health = jobs::ask(self, Request::get("/describe_health")).await.unwrap_or_default();
+        let mut warnings = health["warnings"].as_array().into_iter().flatten();
+        if may_lack_report() && warnings.any(|it| it["kind"] == "unchecked") {
+            return Ok(false);
+        }
         let named = |kind: &str| -> BTreeSet<u64> {
             let own =
                 health["warnings"].as_array().into_iter().flatten().filter(|it| it["kind"] == kind);
@@ -243,13 +250,17 @@ impl Crew {
             };
             if let Some(to) = free.find(helps) {
                 let status = jobs::ask(self, Request::get("/describe_healing")).await;
+                let is_silent = |it: &Value| it.to_string().contains("does not report its disks");
+                if may_lack_report() && status.as_ref().is_some_and(is_silent) {
+                    return Ok(false);
+                }
                 let harm = format!("healing: it rests, but broker {to} could take {it:?}");
                 let disks = it.replicas.iter().map(|id| self.describe_disk(*id));
                 let disks = disks.collect::<Vec<_>>().join("\n");
                 return Err(Violation::liveness(format!("{harm}\n{status:?}\n{disks}")));
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Gives all disks so much room that every move fits.
