@@ -42,6 +42,10 @@ impl Model {
         self.is_active(id) && among.get(&id).copied() == self.broker_epoch(id)
     }
 
+    pub(crate) const fn wants_eligible(&self) -> bool {
+        self.findings.wants_eligible
+    }
+
     pub(super) fn lags(&self, id: u32) -> bool {
         self.is_noted(&self.findings.lagging, id)
     }

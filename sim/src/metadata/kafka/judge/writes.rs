@@ -130,7 +130,9 @@ pub(super) fn trial(before: &Model, command: &Proposed, next: Option<&Step>) -> 
 }
 
 fn is_logged(after: &Model, next: &Step) -> bool {
-    after.fetched.len() == next.records.len() && same_records(&next.records, &after.fetched).is_ok()
+    after.fetched.len() == next.records.len()
+        && same_records(&next.records, &after.fetched).is_ok()
+        && after.wants_eligible() == next.model.wants_eligible()
 }
 
 /// Notes the steps from `first` on that `command` explains.
@@ -265,7 +267,9 @@ impl<R: Write> Hearing<'_, R> {
                         let choices = R::choices(wish, &before.model, next, self.case);
                         let outcomes = choices.iter().map(|it| trial(&before.model, it, next));
                         verdicts.extend(
-                            outcomes.map(|it| self.check_outcome((place, key, code), &it, next)),
+                            outcomes.map(|it| {
+                                self.check_outcome((place, key, code), before, &it, next)
+                            }),
                         );
                     }
                 }
@@ -281,6 +285,7 @@ impl<R: Write> Hearing<'_, R> {
     fn check_outcome(
         &self,
         (place, key, code): (usize, &str, i16),
+        before: &Step,
         outcome: &Result<Model, i16>,
         next: Option<&Step>,
     ) -> Checked {
@@ -295,7 +300,10 @@ impl<R: Write> Hearing<'_, R> {
         if code == error::NONE {
             self.request.shows(self.answer, place, after, self.case)?;
         }
-        if !after.fetched.is_empty() && !self.request.only_validates() {
+        // Keeping eligible replicas off is a change without a record.
+        let is_change =
+            !after.fetched.is_empty() || after.wants_eligible() != before.model.wants_eligible();
+        if is_change && !self.request.only_validates() {
             let next =
                 next.filter(|next| is_logged(after, next)).ok_or("the log lacks its records")?;
             ensure(self.has_current(key, Result::is_ok), "the caller had lost its right")?;
