@@ -29,6 +29,8 @@ pub enum Step<'a> {
     Stored(&'a [Stored]),
     /// The node applied this entry, with this result. The third value is the new state.
     Applied(&'a LogEntry, &'a Reply, &'a dyn Inspect),
+    /// The node shows the state at this index to its readers. It does so after a batch of entries.
+    Published(u64),
     /// The node begins to replace its state with a snapshot that ends with this entry.
     Installing(Option<EntryId>),
     /// The node replaced its state with this snapshot. The snapshot came from the leader or, at a
@@ -46,6 +48,8 @@ pub enum Step<'a> {
         /// Whether the request was for a pre-vote, which does not bind the node.
         pre: bool,
     },
+    /// The node tells the leader with this ballot that it has the log up to this entry.
+    Acknowledged(Ballot, EntryId),
     /// The node has ruled out that another process runs on a copy of its directory.
     Certain,
     /// The node takes its leadership for proved.

@@ -39,6 +39,8 @@ pub struct Life {
     /// The time and the index of each entry that the node applied, and of each snapshot that it
     /// installed.
     pub applied: Vec<(u64, u64)>,
+    /// The time and the index of each state that the node began to show to its readers.
+    pub published: Vec<(u64, u64)>,
     /// For each snapshot that the node stored or found on its disk: the time of that event, and the
     /// last index of the snapshot.
     pub snapshots: Vec<(u64, u64)>,
@@ -68,9 +70,20 @@ impl Life {
     /// if the current process had applied nothing yet.
     #[must_use]
     pub fn applied_at(&self, moment: u64) -> Option<u64> {
+        self.last_at(&self.applied, moment)
+    }
+
+    /// Like [`applied_at`](Self::applied_at), for the state that readers saw. They see the entries
+    /// of a batch only at its end.
+    #[must_use]
+    pub fn published_at(&self, moment: u64) -> Option<u64> {
+        self.last_at(&self.published, moment)
+    }
+
+    fn last_at(&self, events: &[(u64, u64)], moment: u64) -> Option<u64> {
         let start = *self.starts.iter().rev().find(|start| **start <= moment)?;
-        let last = self.applied.partition_point(|(at, _)| *at <= moment).checked_sub(1)?;
-        let (at, index) = self.applied[last];
+        let last = events.partition_point(|(at, _)| *at <= moment).checked_sub(1)?;
+        let (at, index) = events[last];
         (at >= start).then_some(index)
     }
 
@@ -160,6 +173,7 @@ impl Facts {
                 self.commit(now, last.index());
                 self.known.insert(Members::of(meta.last_membership.membership()));
             }
+            Step::Published(index) => life.published.push((now, index)),
             Step::Sent(message) if message.kind == "propose" => life.forwarded.push(now),
             _ => {}
         }

@@ -296,7 +296,8 @@ impl Watch {
                 Ok(())
             }
             Step::Alarm(problem) => Err(format!("guards: node {node} reports: {problem}")),
-            Step::Heard(_) | Step::Certain | Step::Proved { .. } => Ok(()),
+            Step::Acknowledged(vote, entry) => seen.raft.acknowledged(node, vote, entry),
+            Step::Heard(_) | Step::Certain | Step::Proved { .. } | Step::Published(_) => Ok(()),
         };
         if let Step::Applied(..) = step {
             seen.busy.entry(node).or_default().begun = true;

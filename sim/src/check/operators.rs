@@ -67,7 +67,7 @@ fn judge(exchange: &Exchange, facts: &Facts) -> Result<(), String> {
             let Some(life) = node_of(&exchange.addr).and_then(|node| facts.lives.get(&node)) else {
                 return Ok(());
             };
-            let applied = life.applied_at(exchange.begun.saturating_sub(SLACK_NANOS)).unwrap_or(0);
+            let applied = life.published_at(from).unwrap_or(0);
             let stored = life.snapshots.iter().rev().find(|(at, _)| *at <= until);
             let stored = stored.map_or(0, |(_, index)| *index);
             if stored < applied && !RESTARTED_SNAPSHOT.excuses(life.is_started_between(from, until))

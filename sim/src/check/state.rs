@@ -3,7 +3,8 @@
 //! - An entry produces the same answer and the same changes on every node.
 //! - The digest of the whole state at an index is the same on every node. A digest costs as much as
 //!   a snapshot, so the interval between digests grows with the state: every index, every second
-//!   index, every fourth, and so on.
+//!   index, every fourth, and so on. If the service has a hash of each change, the nodes take turns:
+//!   the first node at an index is compared with a quarter of the others.
 //! - Cluster time never goes back.
 //!
 //! The service's own [`Judge`] checks the rules of its state machine.
@@ -23,6 +24,9 @@ use crate::world::trace::fnv1a;
 /// A state with fewer than twice this many objects gets a digest at every index. Above that, the
 /// interval between digests doubles when the number of objects doubles.
 const OBJECTS_EVERY_INDEX: usize = 128;
+
+/// If the changes of each entry are compared, a node takes one in this many digests.
+const TURNS: u64 = 4;
 
 /// The states of all nodes. For each index, `answers`, `digests` and `changes` store the first node
 /// that reported a hash, and that hash.
@@ -80,7 +84,7 @@ impl StateCheck {
         }
         // A restarted node continues at the index of its snapshot, so its cluster time may be lower
         // than before the restart. Only steps to a higher index are compared.
-        let stamp = state.last_stamp();
+        let (stamp, mut has_change) = (state.last_stamp(), false);
         if let Some((before, earlier)) = self.stamps.insert(node, (index, stamp)) {
             if before < index && earlier > stamp {
                 return Err(format!(
@@ -91,11 +95,16 @@ impl StateCheck {
                 && let Some(change) = judge.change(state, earlier)
             {
                 self.compare_change(node, index, change)?;
+                has_change = true;
             }
         }
         judge.applied(index, state)?;
         let interval = (state.object_count() / OBJECTS_EVERY_INDEX).max(1) as u64;
-        if !LARGE_STATE.excuses(!index.is_multiple_of(interval.next_power_of_two())) {
+        let interval = interval.next_power_of_two();
+        let has_turn = !has_change
+            || !self.digests.contains_key(&index)
+            || (index / interval + node).is_multiple_of(TURNS);
+        if !LARGE_STATE.excuses(!index.is_multiple_of(interval)) && has_turn {
             self.compare(node, index, state, judge)?;
         }
         Ok(())
@@ -275,6 +284,24 @@ mod tests {
         // any change.
         let begun = restarted.applied(3, id(index), &Reply(None), &other, &mut Largest);
         assert_eq!(begun, Ok(()));
+    }
+
+    #[test]
+    fn a_difference_that_no_change_shows_is_caught_when_its_node_has_the_turn() {
+        for node in 2..=5 {
+            let (mut check, mut states) =
+                (StateCheck::default(), <[Replicated<Set>; 2]>::default());
+            let mut step = |numbers: [u64; 2]| {
+                let index = states.iter_mut().zip(numbers).map(|(it, own)| add(it, own)).max();
+                let mut both = [1, node].into_iter().zip(&states);
+                both.try_for_each(|(node, state)| {
+                    check.applied(node, id(index.unwrap()), &Reply(None), state, &mut Largest)
+                })
+            };
+            step([100, 100]).unwrap();
+            let caught = (0..TURNS).try_for_each(|_| step([1, 2])).unwrap_err();
+            assert!(caught.contains("different states"), "{caught}");
+        }
     }
 
     #[test]

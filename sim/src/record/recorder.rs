@@ -265,7 +265,11 @@ impl Recorder {
                 sent.answered = Some(now());
                 sent.text = format!("{} → {}", sent.text, shorten(message.what.to_string()));
             }),
-            Step::Installing(_) | Step::Certain | Step::Proved { .. } => {}
+            Step::Installing(_)
+            | Step::Certain
+            | Step::Proved { .. }
+            | Step::Published(_)
+            | Step::Acknowledged(..) => {}
         }
     }
 

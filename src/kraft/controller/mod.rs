@@ -337,6 +337,7 @@ impl<E: Env> Controller<E> {
         {
             return;
         }
+        crate::probe::sometimes!("a leader is about to fence a broker", true);
         // A heartbeat may have arrived while the leadership was being confirmed.
         for (broker, timeout) in silent {
             let now = rt::now::<E>();

@@ -23,6 +23,7 @@ use crate::env::{Env, rt};
 use crate::node::clock;
 use crate::node::member::{Claim, Member};
 use crate::node::timing::RETRY_PAUSE;
+use crate::probe::buggify;
 use crate::raft::network::client::Channel;
 use crate::raft::network::message::{Request, Response};
 use crate::raft::observe::{Observer, Step};
@@ -36,6 +37,10 @@ impl<E: Env> Member<E> {
     /// Proves that this node leads. Returns a log index that covers every entry committed before
     /// the call. `None` if this node does not lead, or cannot prove it within `limit`.
     pub(crate) async fn prove_leadership(&self, limit: Duration) -> Option<u64> {
+        if buggify!("on demand: a leader gets no proof") {
+            rt::sleep::<E>(limit).await;
+            return None;
+        }
         let begun = rt::now::<E>();
         // This node counts towards the majority: as the leader, it has voted for itself.
         let channel = |voter, peer: &Peer| self.network.control(voter, peer);

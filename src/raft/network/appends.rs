@@ -14,7 +14,11 @@ use crate::env::{Env, rt};
 use crate::probe::buggify;
 use crate::raft::candidacy::memberships;
 use crate::raft::config::{PIPELINE_DEPTH_MAX, SYNC_PATIENCE};
+use crate::raft::observe::{Observer, Step};
 use crate::raft::types::{Ballot, EntryId, TypeConfig};
+
+/// An append with its number, the entry that this node has acknowledged last, and its memory.
+type Queued<E> = (u64, AppendEntriesRequest<TypeConfig<E>>, Option<EntryId>, Place);
 
 /// Passes appends to Raft in the order of their arrival, without waiting for earlier results. Sends
 /// the results to `answers`.
@@ -25,7 +29,7 @@ use crate::raft::types::{Ballot, EntryId, TypeConfig};
 pub(super) fn append_queue<E: Env>(
     local: &Arc<Local<E>>,
     answers: mpsc::Sender<Return<E>>,
-) -> mpsc::Sender<(u64, AppendEntriesRequest<TypeConfig<E>>, Option<EntryId>, Place)> {
+) -> mpsc::Sender<Queued<E>> {
     let depth = if buggify!("a follower queues few appends") { 2 } else { PIPELINE_DEPTH_MAX };
     let (sender, receiver) = mpsc::channel(depth);
     let queued = stream::unfold(receiver, |mut receiver: mpsc::Receiver<_>| async move {
@@ -33,10 +37,14 @@ pub(super) fn append_queue<E: Env>(
     });
     let local = Arc::clone(local);
     rt::detach::<E>(async move {
-        let work = |(number, request, acknowledged, place)| {
+        let work = |(number, request, acknowledged, place): Queued<E>| {
+            let (vote, observer) = (request.vote, local.observer.as_ref());
             let appending = append(Arc::clone(&local), number, request, acknowledged);
             async move {
                 let result = appending.await;
+                if let Response::Append(Ok(Some(entry))) = result.response {
+                    Observer::show(observer, Step::Acknowledged(vote, entry));
+                }
                 drop(place);
                 result
             }

@@ -304,6 +304,9 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
         }
         self.current.read(|current| self.log.breaches().note_evidence(current.state.evidence()));
         self.current.publish();
+        if self.observer.is_some() {
+            self.observe(Step::Published(self.next().saturating_sub(1)));
+        }
         let health = self.log.health();
         let was_halted = health.faults().halt.is_some();
         if was_halted && !self.is_halted() {

@@ -15,8 +15,9 @@ use yakt::node::NodeId;
 
 use super::{Checked, Entry, MemberCheck, Membership, Order, ensure, may_vote};
 use crate::check::facts::Facts;
-use crate::check::operators::span;
+use crate::check::operators::{removed_by, span};
 use crate::record::exchanges::{Effect, Exchange};
+use crate::record::hosts::node_of;
 
 /// The first step of a change that needs a request.
 #[derive(Debug)]
@@ -102,12 +103,35 @@ impl MemberCheck {
         let received = self.hosts.get(&node).map_or(0, super::Host::received);
         self.ordered.push(Ordered { order, node, appended, known_since, received });
     }
-}
 
-impl Ordered {
-    pub(super) fn judge(&self, exchanges: &[Exchange], facts: &Facts) -> Checked {
-        let Self { order, node, received, .. } = *self;
-        let Some(first) = exchanges.iter().find(|exchange| self.may_follow_from(exchange)) else {
+    /// Whether the asked node has passed `exchange` on before the time `known_since`. It has then
+    /// chosen an earlier directory.
+    fn is_passed_on(&self, exchange: &Exchange, known_since: u64, all: &[Exchange]) -> bool {
+        let host = node_of(&exchange.addr).and_then(|node| self.hosts.get(&node));
+        let is_open = |it: &Exchange, at: u64| {
+            let until = if matches!(it.answer, Some(Ok(_))) { span(it).1 } else { u64::MAX };
+            it.addr == exchange.addr
+                && removed_by(it).is_some()
+                && (span(it).0..=until).contains(&at)
+        };
+        host.iter().flat_map(|it| &it.sent_removals).any(|&at| {
+            at < known_since
+                && is_open(exchange, at)
+                && all.iter().filter(|it| is_open(it, at)).count() == 1
+        })
+    }
+
+    pub(super) fn judge_order(
+        &self,
+        it: &Ordered,
+        exchanges: &[Exchange],
+        facts: &Facts,
+    ) -> Checked {
+        let Ordered { order, node, received, known_since, .. } = *it;
+        let explains = |exchange: &&Exchange| {
+            it.may_follow_from(exchange) && !self.is_passed_on(exchange, known_since, exchanges)
+        };
+        let Some(first) = exchanges.iter().find(explains) else {
             return Err(
                 format!("no accepted request explains the {order:?} of node {node}").to_lowercase()
             );
@@ -117,7 +141,9 @@ impl Ordered {
             format!("node {node} is promoted with {received} of {committed} committed entries")
         })
     }
+}
 
+impl Ordered {
     /// A message to the leader may arrive long after the answer, even after a success.
     fn may_follow_from(&self, exchange: &Exchange) -> bool {
         let (from, until) = span(exchange);

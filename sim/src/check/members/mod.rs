@@ -60,6 +60,8 @@ struct Host {
     /// The time of its last start.
     started: u64,
     http_addrs: BTreeSet<String>,
+    /// The times at which it has passed a removal on to a leader.
+    sent_removals: Vec<u64>,
     /// The memberships in its log and its snapshot.
     log: BTreeSet<EntryId>,
     disk: Disk,
@@ -179,6 +181,7 @@ impl MemberCheck {
             }
             Step::Sent(message) => match message.kind {
                 "transfer" => self.handovers += 1,
+                "remove" => host.sent_removals.push(now),
                 "vote" | "pre-vote" if host.disk.awaits_vote => {
                     return Err(format!("node {node} stands for election before its promotion"));
                 }
@@ -250,7 +253,8 @@ impl MemberCheck {
         self.judge_answers(exchanges).map_err(|blame| Violation::blaming("members", blame))?;
         let mut ordered =
             self.ordered.iter().filter(|_| !SCRIPTED_ORDER.excuses(!self.knows_all_requests));
-        ordered.try_for_each(|it| it.judge(exchanges, facts)).map_err(|what| violation(&what))
+        let judged = ordered.try_for_each(|it| self.judge_order(it, exchanges, facts));
+        judged.map_err(|what| violation(&what))
     }
 }
 

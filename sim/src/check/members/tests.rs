@@ -114,6 +114,18 @@ fn a_removal_and_a_promotion_need_an_accepted_request_for_that_directory() {
 }
 
 #[test]
+fn a_request_that_has_chosen_one_directory_removes_no_later_one() {
+    let mut check = cluster(&[1, 2, 3]);
+    append(&mut check, &[1], members(&[&[1, 2]], &[])).unwrap();
+    let long = [Exchange { begun: 0, ..exchange(Removal.request(3), 504, Value::Null) }];
+    let sent = Step::Sent(Message { number: 0, peer: 2, kind: "remove", what: &"" });
+    check.observe(3 * SECOND / 2, 1, sent).unwrap();
+    assert_eq!(verdict(&check, &long), Ok(()));
+    check.observe(SECOND / 2, 1, sent).unwrap();
+    assert_breaks(verdict(&check, &long), "no accepted request");
+}
+
+#[test]
 fn a_new_disk_stands_only_after_its_promotion() {
     let stands = Step::Sent(Message { number: 0, peer: 1, kind: "pre-vote", what: &"" });
     let mut check = cluster(&[1, 2, 3]);

@@ -242,6 +242,25 @@ impl RaftCheck {
         ballots.into_iter().try_for_each(|ballot| self.voted(node, ballot))
     }
 
+    /// `node` told the leader with the ballot `vote` that it has the log up to `entry`.
+    ///
+    /// # Errors
+    ///
+    /// The broken guarantee.
+    pub(crate) fn acknowledged(&mut self, node: NodeId, vote: Ballot, entry: EntryId) -> Checked {
+        let known = self.nodes.entry(node).or_default();
+        let is_stored =
+            known.disk.holds(entry) || known.snapshot.is_some_and(|it| it.index >= entry.index);
+        // A later leader may have replaced the entry while this answer waited for its turn.
+        let is_outdated = rank(known.vote).0 > vote.leader_id.term;
+        ensure(is_stored || is_outdated, || {
+            format!(
+                "durability: node {node} acknowledges {entry}, but its disk has {:?} at this index",
+                known.disk.entries.get(&entry.index)
+            )
+        })
+    }
+
     /// `node` answered a vote request.
     ///
     /// # Errors

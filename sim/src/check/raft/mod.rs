@@ -18,7 +18,8 @@
 //! - **Monotony**: the vote, the snapshot, the commit index and the applied index of a process
 //!   never go back.
 //! - **Durability**: after a restart, a node finds everything that it had reported as stored, and
-//!   no entry that it had reported as removed. A vote is on disk before the node grants it.
+//!   no entry that it had reported as removed. A vote is on disk before the node grants it, and
+//!   an entry before the node acknowledges it.
 //! - **Snapshots** contain the last membership that was committed up to their last entry.
 //! - **Order**: a node purges only entries that its snapshot contains, applies only committed
 //!   entries, and commits only entries in its log or snapshot.

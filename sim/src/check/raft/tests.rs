@@ -50,6 +50,14 @@ fn cluster(stored: &[u64]) -> RaftCheck {
 }
 
 #[test]
+fn an_acknowledgement_of_an_entry_that_is_only_in_memory_is_caught() {
+    let (mut check, vote) = (cluster(&[1]), ballot(1, 1));
+    assert_eq!(check.acknowledged(1, vote, id(1, 1)), Ok(()));
+    assert!(check.acknowledged(1, vote, id(2, 1)).unwrap_err().starts_with("durability"));
+    assert!(check.acknowledged(2, vote, id(1, 1)).unwrap_err().starts_with("durability"));
+}
+
+#[test]
 fn a_leader_without_the_votes_of_a_majority_is_caught() {
     let mut check = cluster(&[1, 2, 3]);
     let leads = Stored::Vote(Ballot::new_committed(4, 1));

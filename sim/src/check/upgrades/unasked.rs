@@ -76,7 +76,7 @@ impl Append {
             };
             return Err(format!("member {node} {why}"));
         }
-        let known = facts.lives.get(&self.leader).and_then(|life| life.applied_at(self.asked));
+        let known = facts.lives.get(&self.leader).and_then(|life| life.published_at(self.asked));
         match activation.switch.filter(|began| known >= Some(*began)) {
             Some(began) => Err(format!("a switch has lasted since entry {began}")),
             None => Ok(()),
@@ -108,7 +108,7 @@ mod tests {
         programs.runs(0, 2, PREVIOUS);
         programs.runs(started * SECOND, 2, program);
         let members = Members { nodes: [1, 2].into(), voters: [1, 2].into() };
-        let life = Life { starts: vec![0], applied: vec![(SECOND, 4)], ..Life::default() };
+        let life = Life { starts: vec![0], published: vec![(SECOND, 4)], ..Life::default() };
         let (committed, lives) = (vec![(0, 0, members)], [(1, life)].into());
         let facts = Facts { committed, lives, ..Facts::default() };
         let append = Append::of(9 * SECOND, 1, &programs).unwrap();

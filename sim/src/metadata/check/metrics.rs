@@ -1,7 +1,7 @@
 //! Compares `/metrics` with the events of the run.
 //!
-//! - The reported applied index lies between the node's real applied indexes at the start and at
-//!   the end of the request.
+//! - The reported applied index lies between the index that readers saw at the start of the request,
+//!   and the node's real applied index at its end.
 //! - The numbers of objects and the cluster time are those of the state at the reported index.
 
 use std::collections::BTreeMap;
@@ -72,10 +72,10 @@ fn judge(
         let is_starting =
             applied == 0 && life.is_started_between(begun.saturating_sub(START_NANOS), until);
         let is_new = is_starting || life.is_started_between(begun, until);
-        let before = life.applied_at(begun).filter(|_| !is_new);
+        let before = life.published_at(begun).filter(|_| !is_new);
         if before.is_some_and(|before| applied < before) {
             return Err(format!(
-                "it reports the applied index {applied}, but had applied {before:?} before"
+                "it reports the applied index {applied}, but had shown {before:?} before"
             ));
         }
         let most = life.applied_until(until);
@@ -149,7 +149,7 @@ mod tests {
 
     /// Checks a `/metrics` answer that node 1 gives between 20 and 30 ms, after `change` has
     /// altered the values. Returns the violation, or an empty string. The node applies index 5 at
-    /// 10 ms, and index 7 at 100 ms.
+    /// 10 ms. A batch with the indexes 6 and 7 lasts from 15 to 100 ms.
     fn shown(change: impl Fn(&str, f64) -> f64) -> String {
         let lines = [
             ("yakt_raft_applied_index", 5.0),
@@ -164,8 +164,9 @@ mod tests {
         let text = lines.map(|(name, value)| format!("{name} {}\n", change(name, value))).concat();
         let answered = Exchange::answered(1, "/metrics", 200, text.into());
         let look = Exchange { begun: 20 * MS, ended: Some(30 * MS), ..answered };
-        let applied = vec![(10 * MS, 5), (100 * MS, 7)];
-        let life = Life { starts: vec![0], applied, ..Life::default() };
+        let applied = vec![(10 * MS, 5), (15 * MS, 6), (100 * MS, 7)];
+        let published = vec![applied[0], applied[2]];
+        let life = Life { starts: vec![0], applied, published, ..Life::default() };
         let facts = Facts { lives: [(1, life)].into(), ..Facts::default() };
         let brokers = [(BrokerStatus::Alive, 2)].into();
         let amounts = [(5, Amounts { counts: [3, 4, 5], brokers, time: 1_500_000 })].into();

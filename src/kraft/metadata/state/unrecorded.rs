@@ -18,6 +18,8 @@ pub struct Unrecorded {
     pub disputed: Vec<Replica>,
     /// The brokers of another history, and whether each has dropped its metadata.
     pub diverged: Vec<(u32, bool)>,
+    /// The brokers whose folders an import has lacked, and that have not fetched since.
+    pub unseen: Vec<u32>,
     /// The last records of the configs that were reset.
     pub resets: Vec<Record>,
 }
@@ -37,8 +39,12 @@ impl Unrecorded {
             all.disputed.extend((mark.claim == Some(LeadClaim::Disputed)).then_some(replica));
         }
         let stored = state.kafka().into_iter().flat_map(|it| &it.diverged);
-        let known = stored.filter(|(_, it)| **it != Divergence::Unseen);
-        all.diverged.extend(known.map(|(id, it)| (id.get(), *it == Divergence::Returning)));
+        for (id, it) in stored {
+            match it {
+                Divergence::Unseen => all.unseen.push(id.get()),
+                _ => all.diverged.push((id.get(), *it == Divergence::Returning)),
+            }
+        }
         let resets = state.configs.shared().filter(|it| it.fields.value.is_none());
         all.resets.extend(resets.map(Record::from));
         all

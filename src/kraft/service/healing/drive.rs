@@ -84,6 +84,7 @@ impl<E: Env> Healer<'_, E> {
         }
         // Jobs share the room of the disks, so the next one is planned after this one has begun.
         if let Some(due) = review.findings.into_iter().find(Finding::is_due) {
+            crate::probe::sometimes!("healing is about to start a job", true);
             let (scope, brokers, reason) = (due.scope, due.brokers, due.reason);
             self.propose(HealChange::Start { scope, brokers, reason: reason.clone() }).await?;
             tracing::warn!(reason, "healing has started a job");
