@@ -6,6 +6,7 @@ use yakt::node::NodeId;
 
 use super::Cluster;
 use crate::record::hosts::host;
+use crate::record::probes;
 
 impl Cluster {
     /// Whether the disk of node `id` has always worked, and has kept all that was synced.
@@ -49,6 +50,9 @@ impl Cluster {
                     && !inner.rotten.contains(id)
             })
         };
-        sound && nodes.into_iter().all(all_vote) && self.world.net().is_whole_between(&names)
+        sound
+            && !probes::is_any_forced()
+            && nodes.into_iter().all(all_vote)
+            && self.world.net().is_whole_between(&names)
     }
 }

@@ -12,6 +12,7 @@ use super::{Fault, Planned, Step, Target};
 use crate::cluster::service::Pinned;
 use crate::record::coverage::Site;
 use crate::record::hosts::{client_host, host};
+use crate::record::probes;
 use crate::world::env::SimEnv;
 use crate::world::runtime::spawn;
 
@@ -162,6 +163,11 @@ impl Stage {
             Fault::RotLive { target, bits } => self.rot_live(node(target), bits),
             Fault::AtStep { of, step, fault } => {
                 self.at_step(of.map(node), step, *fault).await;
+            }
+            Fault::AtSite { site, within, fault } => self.at_site(site, within, *fault).await,
+            Fault::Force { point, length } => {
+                self.note("note", None, || format!("forces the fault point {point:?}"));
+                probes::force(&point, self.wait(length)).await;
             }
             Fault::Sequence { of, steps } => self.play_sequence(node(of), steps).await,
             Fault::Meanwhile(fault) => self.inject_meanwhile(*fault),

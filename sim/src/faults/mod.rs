@@ -12,7 +12,7 @@
 //! | [`stage`] | runs a schedule on a cluster |
 //! | `inject` | starts each fault at its time |
 //! | `steps` | the steps of an operator, and those of a service's own hosts |
-//! | `sequence` | faults that wait for each other, or for a step of a node |
+//! | `sequence` | faults that wait for each other, for a step of a node, or for a rare event |
 //! | `processes`, `disks`, `descriptors` | faults of nodes |
 //! | `connections`, `cut`, `links`, `names` | faults of the network |
 //! | `identity`, `relapse` | changed addresses, copied or older directories, wrong clocks |
@@ -372,6 +372,17 @@ pub enum Fault {
         step: StepKind,
         fault: Box<Fault>,
     },
+    /// Injects `fault` when the rare event `site` happens, if that is `within` this time. Without a
+    /// name, it waits for the next event that has not happened in this run. [`Target::Chosen`] is
+    /// the node in which it happens, or the leader if that is no node.
+    AtSite {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        site: Option<String>,
+        within: u64,
+        fault: Box<Fault>,
+    },
+    /// The fault point with this name fires at every call: see [`yakt::buggify!`].
+    Force { point: String, length: u64 },
     /// Several faults. Each begins after the previous one has ended. The steps refer to the node
     /// `of` as [`Target::Chosen`].
     Sequence { of: Target, steps: Vec<Fault> },
@@ -452,7 +463,9 @@ impl Fault {
         let inner: Vec<&Self> = match self {
             Self::Sequence { steps, .. } => steps.iter().collect(),
             Self::Steps(steps) => steps.iter().filter_map(Step::fault).collect(),
-            Self::AtStep { fault, .. } | Self::Meanwhile(fault) => vec![fault],
+            Self::AtStep { fault, .. } | Self::AtSite { fault, .. } | Self::Meanwhile(fault) => {
+                vec![fault]
+            }
             _ => Vec::new(),
         };
         std::iter::once(self).chain(inner.into_iter().flat_map(Self::parts)).collect()

@@ -1,16 +1,17 @@
-//! Faults that wait for each other, or for a step of a node (an event such as a vote or an
-//! election).
+//! Faults that wait for each other, for a step of a node (an event such as a vote or an election),
+//! or for a rare event.
 
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use yakt::env::rt;
 use yakt::node::NodeId;
 
-use super::Fault;
 use super::stage::{Sequence, Stage};
+use super::{Fault, Target};
 use crate::cluster::service::Pinned;
 use crate::record::coverage::Site;
+use crate::record::hosts::node_of;
 use crate::record::steps::StepKind;
 use crate::world::env::SimEnv;
 use crate::world::runtime::spawn;
@@ -62,6 +63,20 @@ impl Stage {
     pub(super) async fn at_step(&self, of: Option<NodeId>, kind: StepKind, fault: Fault) {
         if self.next_step(of, kind, Duration::MAX).await.is_some() {
             self.clone().inject_boxed(fault).await;
+        }
+    }
+
+    /// See [`Fault::AtSite`].
+    pub(super) async fn at_site(&self, site: Option<String>, within: u64, fault: Fault) {
+        let ((sender, fired), world) = (oneshot::channel(), self.world().clone());
+        // An error means that the time is over.
+        let notify = move || _ = sender.send(world.current_host().and_then(|it| node_of(&it)));
+        self.cluster.watch().coverage().when_fired(site, notify);
+        let left = self.over.saturating_duration_since(rt::now::<SimEnv>());
+        let limit = Duration::from_millis(within).min(left);
+        if let Some(Ok(node)) = rt::timeout::<SimEnv, _>(limit, fired).await {
+            let chosen = self.resolve(node.map_or(Target::Leader, Target::Node));
+            self.play_sequence(chosen, vec![fault]).await;
         }
     }
 

@@ -47,6 +47,30 @@ struct Counts {
     exemptions: BTreeMap<String, Count>,
     /// The description of a check that gave up. It is not merged into the counters of a sweep.
     undecided: Option<String>,
+    waiting: Vec<Waiting>,
+}
+
+/// A fault that waits for a site: see [`Coverage::when_fired`].
+struct Waiting {
+    site: Option<String>,
+    notify: Box<dyn FnOnce() + Send>,
+}
+
+impl std::fmt::Debug for Waiting {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.site.fmt(f)
+    }
+}
+
+impl Counts {
+    /// The site `name` fires, and had the counters `before`.
+    fn notify(&mut self, name: &str, before: Count) {
+        let is_meant = |it: &mut Waiting| match &it.site {
+            Some(site) => site == name,
+            None => before.fired == 0 && !name.starts_with(FAULT_POINT),
+        };
+        self.waiting.extract_if(.., is_meant).for_each(|it| (it.notify)());
+    }
 }
 
 /// The key prefix of API points in serialized coverage.
@@ -116,7 +140,17 @@ impl Coverage {
     pub fn add(&self, site: Site, count: Count) {
         let mut counts = self.lock();
         counts.sites.resize(Site::ALL.len(), Count::default());
+        let before = counts.sites[site as usize];
         counts.sites[site as usize].add(count);
+        if count.fired > 0 {
+            counts.notify(site.name(), before);
+        }
+    }
+
+    /// Calls `notify` in the task in which `site` fires next. Without a name, it waits for any site
+    /// that has not fired in this run. Such a site is rare, at least for this run.
+    pub(crate) fn when_fired(&self, site: Option<String>, notify: impl FnOnce() + Send + 'static) {
+        self.lock().waiting.push(Waiting { site, notify: Box::new(notify) });
     }
 
     /// The counters of `site`.
@@ -157,6 +191,10 @@ impl Coverage {
     pub(super) fn reach_declared(&self, name: &str, fired: bool) {
         let mut counts = self.lock();
         let count = Count { reached: 1, fired: u64::from(fired) };
+        if fired && !counts.waiting.is_empty() {
+            let before = counts.declared.get(name).copied().unwrap_or_default();
+            counts.notify(name, before);
+        }
         if let Some(known) = counts.declared.get_mut(name) {
             known.add(count);
         } else {
@@ -236,6 +274,24 @@ mod tests {
         coverage.fire(Site::Recovery);
         assert!(!coverage.missing(10).contains(&Site::Recovery));
         assert_eq!(coverage.count(Site::Recovery), Count { reached: 2, fired: 1 });
+    }
+
+    #[test]
+    fn a_wait_ends_with_its_site_or_with_the_first_new_one() {
+        let (coverage, ended) = (Coverage::default(), Arc::new(Mutex::new(Vec::new())));
+        coverage.reach_declared("old", true);
+        for site in [None, Some("old")] {
+            let ended = Arc::clone(&ended);
+            coverage.when_fired(site.map(str::to_owned), move || ended.lock().push(site));
+        }
+        coverage.reach_declared("old", false);
+        coverage.reach(Site::Truncation, false);
+        coverage.reach_declared("buggify: new", true);
+        assert_eq!(*ended.lock(), []);
+        coverage.reach_declared("old", true);
+        assert_eq!(*ended.lock(), [Some("old")]);
+        coverage.fire(Site::Truncation);
+        assert_eq!(*ended.lock(), [Some("old"), None]);
     }
 
     #[test]

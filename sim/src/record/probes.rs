@@ -23,6 +23,10 @@ const FIRES: f64 = 0.25;
 /// on all nodes, and may shrink a limit of the replicated state.
 const ALWAYS: &str = "always: ";
 
+/// A fault point whose name begins with this text fires only while a schedule [forces](force) it. It
+/// breaks a promise that holds in a healthy cluster, so it must end with the other faults.
+const ON_DEMAND: &str = "on demand: ";
+
 thread_local! {
     static RUN: RefCell<Option<RunProbes>> = const { RefCell::new(None) };
 }
@@ -33,6 +37,8 @@ struct RunProbes {
     /// The seed of the fault points. 0 disables them.
     seed: u64,
     fault_points: BTreeMap<&'static str, FaultPoint>,
+    /// The fault points that fire at every call. A name stands once for each fault that forces it.
+    forced: Vec<String>,
 }
 
 struct FaultPoint {
@@ -46,7 +52,7 @@ struct FaultPoint {
 impl FaultPoint {
     fn draw(name: &str, seed: u64) -> Self {
         let mut rng = SeededRng::new(xxh3_64_with_seed(name.as_bytes(), seed));
-        let enabled = seed != 0 && rng.random_bool(ENABLED);
+        let enabled = seed != 0 && !name.starts_with(ON_DEMAND) && rng.random_bool(ENABLED);
         Self { site: format!("{FAULT_POINT}{name}"), rng: enabled.then_some(rng) }
     }
 }
@@ -65,12 +71,15 @@ impl Probes for ThisThread {
 
     fn buggify(&self, name: &'static str) -> bool {
         RUN.with_borrow_mut(|run| {
-            let Some(RunProbes { coverage, seed, fault_points }) = run else { return false };
+            let Some(RunProbes { coverage, seed, fault_points, forced }) = run else {
+                return false;
+            };
             let point = fault_points.entry(name).or_insert_with(|| FaultPoint::draw(name, *seed));
             let fires = point
                 .rng
                 .as_mut()
                 .is_some_and(|rng| name.starts_with(ALWAYS) || rng.random_bool(FIRES));
+            let fires = fires || forced.iter().any(|it| it == name);
             coverage.reach_declared(&point.site, fires);
             fires
         })
@@ -81,7 +90,21 @@ impl Probes for ThisThread {
 /// `seed`. The seed 0 disables them.
 pub(crate) fn begin(coverage: Coverage, seed: u64) {
     yakt::internal::probe::install(&ThisThread);
-    RUN.set(Some(RunProbes { coverage, seed, fault_points: BTreeMap::new() }));
+    RUN.set(Some(RunProbes { coverage, seed, fault_points: BTreeMap::new(), forced: Vec::new() }));
+}
+
+/// Makes the fault point `name` fire at every call, until `during` ends.
+pub(crate) async fn force(name: &str, during: impl Future<Output = ()>) {
+    RUN.with_borrow_mut(|run| run.iter_mut().for_each(|run| run.forced.push(name.to_owned())));
+    during.await;
+    RUN.with_borrow_mut(|run| {
+        run.as_mut().and_then(|run| run.forced.extract_if(.., |it| it == name).next())
+    });
+}
+
+/// Whether a schedule forces any fault point now.
+pub(crate) fn is_any_forced() -> bool {
+    RUN.with_borrow(|run| run.as_ref().is_some_and(|run| !run.forced.is_empty()))
 }
 
 /// Marks these API coverage points as reached by this thread's run. Each counts once per run.
@@ -139,6 +162,17 @@ mod tests {
         };
         let counts: std::collections::BTreeSet<_> = (1..=40).map(fired).collect();
         assert_eq!(counts, [0, 20].into());
+    }
+
+    #[test]
+    fn a_fault_point_on_demand_fires_only_while_it_is_forced() {
+        let fires = || yakt::buggify!("on demand: one");
+        for seed in 0..20 {
+            begin(Coverage::default(), seed);
+            let forced = force("on demand: one", async { assert!(fires() && is_any_forced()) });
+            futures_util::FutureExt::now_or_never(forced).unwrap();
+            assert!((0..20).all(|_| !fires()) && !is_any_forced());
+        }
     }
 
     #[test]

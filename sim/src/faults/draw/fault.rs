@@ -50,7 +50,7 @@ impl ClusterInfo {
     }
 }
 
-fn loss(rng: &mut SeededRng) -> Loss {
+pub(super) fn loss(rng: &mut SeededRng) -> Loss {
     match rng.random_range(0..7) {
         0 => Loss::Unsynced,
         1 => Loss::Nothing,

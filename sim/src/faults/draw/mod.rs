@@ -19,6 +19,7 @@ use crate::world::rng::{SeededRng, spread};
 mod fault;
 mod sequences;
 mod upgrade;
+mod windows;
 
 /// Largest number of faults in a run.
 const FAULTS_MAX: usize = 80;
@@ -277,8 +278,10 @@ impl Theme {
     }
 
     /// Adds the conditions that last while the faults of `schedule` occur: slow storage, and a
-    /// non-voter. A scenario calls this after it has thinned out the result of [`Self::draw`].
+    /// non-voter. Also adds the faults for short [`windows`]. A scenario calls this after it has
+    /// thinned out the result of [`Self::draw`].
     pub(crate) fn add_conditions(&self, schedule: &mut Schedule) {
+        let windows = windows::draw(self.families, schedule);
         let mut rng = SeededRng::new(schedule.seed ^ 0x1a7e_2fa0_1750_0000);
         let nodes = schedule.settings.nodes;
         // The last fault may be a finale, which needs a calm cluster.
@@ -307,6 +310,7 @@ impl Theme {
             let fault = Fault::NonVoter { node, length: rng.random_range(0..=end - at) };
             schedule.faults.push(Planned { at, fault });
         }
+        schedule.faults.extend(windows);
     }
 }
 

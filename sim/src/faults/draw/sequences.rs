@@ -41,6 +41,9 @@ const SILENT_MILLIS: u64 = 5_000;
 /// its request, another node leads.
 const LEADER_DOWN_MILLIS: u64 = 1_000;
 
+/// Time in which clients and brokers get a leader's answer, in milliseconds.
+const ANSWER_MILLIS: u64 = 30;
+
 fn sequence(of: Target, steps: impl IntoIterator<Item = Fault>) -> Fault {
     Fault::Sequence { of, steps: steps.into_iter().collect() }
 }
@@ -295,4 +298,58 @@ pub(super) fn copy(target: Target, unseen: bool, headless: bool, silent: bool) -
     // The original must not be killed: a checker expects the copy to find it.
     let target = if headless && target == Target::Leader { Target::Follower(1) } else { target };
     sequence(target, steps)
+}
+
+/// The leader commits a write, but no follower learns of that. Its successor has slow disks, so it
+/// leads for a while before its first commit. Its state then lacks what clients have seen.
+pub(super) fn late_first_commit(nodes: NodeId, latency: u64) -> Fault {
+    let slow =
+        Fault::SlowStorage { first: 1, count: nodes, latency, length: TO_THE_END, kill: None };
+    sequence(
+        Target::Leader,
+        [
+            meanwhile(write(CHOSEN, 1)),
+            Fault::UntilStep { of: Some(CHOSEN), step: StepKind::Committed },
+            cut(CHOSEN, Cut::Mute),
+            wait(ANSWER_MILLIS),
+            meanwhile(Fault::Kill { target: CHOSEN, down: TO_THE_END }),
+            elected(),
+            meanwhile(slow),
+            meanwhile(Fault::Read { target: None, count: nodes }),
+            meanwhile(write(Target::Leader, 1)),
+            wait(2 * latency),
+        ],
+    )
+}
+
+/// An isolated leader appends `tail` entries, and its successor `others`. The links heal while the
+/// clients of the first leader still wait. `next` strikes when that leader drops its entries.
+pub(super) fn short_tail((tail, others): (u64, u64), away: u64, next: Option<Fault>) -> Fault {
+    let apart = [
+        cut(CHOSEN, Cut::Alone),
+        meanwhile(write(CHOSEN, tail)),
+        elected(),
+        meanwhile(write(Target::Leader, others)),
+        wait(away),
+    ];
+    let dropped = Fault::UntilStep { of: Some(CHOSEN), step: StepKind::Truncated };
+    sequence(Target::Leader, [sequence(CHOSEN, apart), dropped].into_iter().chain(next))
+}
+
+/// The follower `asked` passes a removal on, and is paused before it sees the result. It continues
+/// after a new node has taken the id of the removed one, and must not remove that node too.
+pub(super) fn repeated_removal(removed: Target, asked: Target, after: u64) -> Fault {
+    let until = |step| Fault::UntilStep { of: Some(CHOSEN), step };
+    sequence(
+        Target::Leader,
+        [
+            meanwhile(Fault::AskRemoval { target: removed, at: asked }),
+            until(StepKind::JointMembership),
+            meanwhile(Fault::Pause { target: asked, length: TO_THE_END }),
+            until(StepKind::Membership),
+            meanwhile(Fault::Remove { target: removed, away: 0, wiped: true }),
+            until(StepKind::Membership),
+            wait(after),
+        ],
+    )
 }
