@@ -18,7 +18,6 @@ mod limits;
 #[allow(unreachable_pub, reason = "it is the library of another crate")]
 #[path = "../../examples/app/src/lib.rs"]
 mod locks;
-mod mistakes;
 mod names;
 mod play;
 mod quiet;

@@ -6,6 +6,7 @@
 //! | module | subject |
 //! |---|---|
 //! | `leases`, `notices` | the services that `cargo sim` runs |
+//! | `bank` | its scenario with a faulty machine |
 //! | `options` | the arguments of the macro |
 //! | `harness` | the test: seeds, kept schedules, and the text of a failure |
 //! | `system` | the service as a system under test |
@@ -23,6 +24,8 @@
 //! | `mistake` | the names of the usual mistakes, and their remedies |
 
 mod answers;
+#[cfg(all(feature = "metadata", not(test)))]
+pub(crate) mod bank;
 mod callers;
 mod clients;
 mod effects;

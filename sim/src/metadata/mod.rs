@@ -181,6 +181,8 @@ impl System for MetadataService {
             &crate::app::leases::scenarios(),
             #[cfg(not(test))]
             &crate::app::notices::scenarios(),
+            #[cfg(not(test))]
+            &[crate::app::bank::scenario(self)],
         ]
         .concat()
     }
