@@ -28,8 +28,8 @@ table! {
         "the replica that fetches judges the answer");
     EARLY_SNAPSHOT = excuse("messages", "a snapshot in a log that others have begun",
         "no node may have the records; a missed move must still lead to a restart");
-    DISPUTE = excuse("failovers", "an import has left two histories",
-        "a disputed partition gives up its leader and its ISR");
+    DISPUTE = excuse("failovers", "an import has left a partition with two histories",
+        "it gives up its leader and its ISR");
     SECOND_IMPORT = excuse("import", "a second one is refused for a reason in the manual",
         "the operator then gives up the metadata of the broker that was left out");
     EXIT = excuse("Kafka would stop", "a restart without the leader's address",
@@ -56,8 +56,10 @@ table! {
         "it is the only replica, or version 4 finds no intact member in the ISR and the ELR");
     LAST_MEMBER = excuse("messages", "the last replica in sync has lost data",
         "it is the only one, or the controller of that time could not know");
-    BLIND_JOB = excuse("disks", "an operator's job begins while no broker answers",
-        "its plan says that it checks no disk; the disks then grow by its copies");
+    BLIND_JOB = excuse("disks", "an operator's job begins while its target cannot be asked",
+        "its plan says that it checks no disk; the disk then grows by its copies");
+    VOLUME_CHOICE = excuse("disks", "a broker puts a lost replica, or one beside a closed directory, on any volume",
+        "the nodes cannot steer that choice; the volume then grows by the replica");
     UNKNOWN_SIZE = excuse("disks", "a target lags in a partition whose leader does not answer",
         "a plan can only guess that size; the disk then grows by it");
     RESTORE = excuse("messages", "a restore, or an import that lacks used records",

@@ -27,6 +27,8 @@ use yakt::internal::kafka::protocol::records::{self as wire, LogRecord};
 use yakt::internal::metadata::State;
 use yakt::metadata::{BrokerId, PartitionId, PartitionRecord, Stamped};
 
+use crate::metadata::exemptions::DISPUTE;
+
 type Key = (Uuid, PartitionId);
 
 /// Remembers the partitions as of the highest index applied on any node.
@@ -38,6 +40,8 @@ pub(crate) struct FailoverCheck {
     pub(super) is_compared: bool,
     /// The brokers that have not arrived since a takeover. They must gain no leadership.
     pub(super) absent: BTreeSet<u32>,
+    /// The partitions that had two histories before the present command, and after it.
+    disputed: [BTreeSet<(Uuid, u32)>; 2],
     index: u64,
     partitions: BTreeMap<Key, Stamped<PartitionRecord>>,
     /// The directories in the last registration of each broker.
@@ -54,6 +58,11 @@ impl FailoverCheck {
     #[must_use]
     pub(crate) fn with_changing_isrs() -> Self {
         Self { leaders_change_isrs: true, ..Self::default() }
+    }
+
+    /// These partitions have two histories after the present command.
+    pub(super) fn note_disputed(&mut self, all: BTreeSet<(Uuid, u32)>) {
+        self.disputed = [std::mem::take(&mut self.disputed[1]), all];
     }
 
     /// Checks `state`, the result of the entry at `index`.
@@ -89,7 +98,10 @@ impl FailoverCheck {
             let is_one_step = old
                 .zip(new)
                 .is_none_or(|(old, new)| new.partition_epoch <= old.partition_epoch + 1);
-            if let Some(before) = before.filter(|_| follows && is_one_step) {
+            let is_disputed = self.disputed.iter().any(|it| it.contains(&(key.0, key.1.get())));
+            if let Some(before) =
+                before.filter(|_| follows && is_one_step && !DISPUTE.excuses(is_disputed))
+            {
                 let is_active = |id: &BrokerId| {
                     state.broker(&(*id).into()).is_some_and(|broker| {
                         let mut places =

@@ -25,7 +25,7 @@ use yakt::machine::Timestamp;
 use self::failover::FailoverCheck;
 use self::metrics::Amounts;
 use super::actor::Actor;
-use super::exemptions::{DISPUTE, OBJECTS};
+use super::exemptions::OBJECTS;
 use super::oracle::Oracle;
 use super::{Metadata, contract};
 use crate::check::facts::Facts;
@@ -38,6 +38,7 @@ use crate::record::exemptions::runs;
 pub(crate) mod changes;
 pub(crate) mod clients;
 pub(crate) mod failover;
+mod headline;
 pub(crate) mod introspection;
 pub(crate) mod keys;
 pub(crate) mod metrics;
@@ -119,6 +120,34 @@ impl MetadataJudge {
     pub(crate) fn with_changing_isrs() -> Self {
         Self { failover: FailoverCheck::with_changing_isrs(), ..Self::default() }
     }
+
+    fn judge_entry(
+        &mut self,
+        nanos: u64,
+        entry: &LogEntry,
+        reply: &Reply,
+        state: &Metadata,
+    ) -> Result<(), String> {
+        let index = entry.log_id.index;
+        self.oracle.applied(nanos, entry, reply, state)?;
+        if index <= self.index {
+            return Ok(());
+        }
+        self.index = index;
+        if let Some((last, model)) = self.oracle.newest() {
+            self.failover.absent = model.absent_brokers();
+            self.failover.is_compared =
+                matches!(last.command.content, Proposed::Kafka(KafkaChange::InstallLeaders(_)));
+            self.failover.note_disputed(model.disputed_partitions());
+        }
+        if !self.oracle.has_inherited_at(index) {
+            self.failover.applied(index, state)?;
+        }
+        self.of_brokers
+            .get_mut()
+            .as_mut()
+            .map_or(Ok(()), |it| it.applied(&mut self.oracle, entry, reply, state))
+    }
 }
 
 fn metadata(state: &dyn Inspect) -> &Metadata {
@@ -142,25 +171,8 @@ impl Judge for MetadataJudge {
         reply: &Reply,
         state: &dyn Inspect,
     ) -> Result<(), String> {
-        let (index, state) = (entry.log_id.index, metadata(state));
-        self.oracle.applied(nanos, entry, reply, state)?;
-        if index <= self.index {
-            return Ok(());
-        }
-        self.index = index;
-        let is_disputed = self.oracle.newest().is_some_and(|(last, model)| {
-            self.failover.absent = model.absent_brokers();
-            self.failover.is_compared =
-                matches!(last.command.content, Proposed::Kafka(KafkaChange::InstallLeaders(_)));
-            !model.rescue.diverged.is_empty() || !model.rescue.witnesses.is_empty()
-        });
-        if !self.oracle.has_inherited_at(index) && !DISPUTE.excuses(is_disputed) {
-            self.failover.applied(index, state)?;
-        }
-        self.of_brokers
-            .get_mut()
-            .as_mut()
-            .map_or(Ok(()), |it| it.applied(&mut self.oracle, entry, reply, state))
+        let judged = self.judge_entry(nanos, entry, reply, metadata(state));
+        judged.map_err(|what| headline::with_command(&what, entry))
     }
 
     fn is_switching(&self, state: &dyn Inspect) -> bool {

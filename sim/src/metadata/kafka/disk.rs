@@ -7,13 +7,14 @@ use yakt::env::rt;
 use yakt::internal::kafka::protocol::records::PartitionRecord;
 use yakt::metadata::{self, Uuid};
 
-use super::capacity::Space;
+use super::capacity::{Space, is_recent};
 use super::configs::{Configs, Settings};
 use super::estate::{Estate, Quirks};
 use super::image::Image;
 use super::ledger::{Ledger, Loss, key};
 use super::release::Release;
 use crate::check::nanos;
+use crate::metadata::exemptions::VOLUME_CHOICE;
 use crate::metadata::fleet::log::Log;
 use crate::metadata::fleet::partition::Roles;
 use crate::metadata::fleet::wire::Key;
@@ -60,11 +61,13 @@ pub(super) struct Replica {
     pub(super) old: u64,
     /// The last epoch in which it has begun to lead, and the end of its log then.
     pub(super) led: Option<(u32, usize)>,
+    /// Whether no plan could know its volume. That volume grows by its size.
+    pub(super) is_unforeseen: bool,
 }
 
 impl Replica {
     pub(super) fn empty(directory: Uuid) -> Self {
-        Self { log: Log::default(), directory, synced: 0, old: 0, led: None }
+        Self { log: Log::default(), directory, synced: 0, old: 0, led: None, is_unforeseen: false }
     }
 }
 
@@ -172,7 +175,8 @@ impl Disk {
             if !is_own {
                 process.roles.resign(*key);
                 if let Some(space) = space {
-                    space.discard(replica.old);
+                    let place = space.place_of(&replica.directory, directories);
+                    space.volumes[place].discard(replica.old);
                 }
             }
             is_own
@@ -189,7 +193,14 @@ impl Disk {
                 replicas.entry(key).or_insert_with(|| {
                     let directory =
                         if is_working { stated } else { *working[below(working.len())] };
-                    Replica::empty(directory)
+                    // With several volumes, this choice matters. The nodes know of it only for a new
+                    // replica, and only the directories that were open.
+                    let is_unforeseen = space.as_ref().is_some_and(|it| {
+                        it.volumes.len() > 1
+                            && (!record.adding.contains(id) || is_recent(it.told_closed))
+                            && VOLUME_CHOICE.excuses(true)
+                    });
+                    Replica { is_unforeseen, ..Replica::empty(directory) }
                 });
             }
             let led = replicas
@@ -238,7 +249,16 @@ impl Disk {
     pub(super) fn move_folders(&mut self) {
         let are_first = self.replicas.values().all(|it| it.directory == self.directories[0]);
         let target = self.directories[if are_first { self.directories.len() - 1 } else { 0 }];
-        self.replicas.values_mut().for_each(|it| it.directory = target);
+        // The operator has made room for them.
+        let moved = self.replicas.values().filter(|it| it.directory != target).map(|it| it.old);
+        if let Some(space) = self.space.as_mut().filter(|it| it.volumes.len() > 1) {
+            let place = space.place_of(&target, &self.directories);
+            space.volumes[place].capacity += moved.sum::<u64>();
+        }
+        for it in self.replicas.values_mut() {
+            it.is_unforeseen |= it.directory != target;
+            it.directory = target;
+        }
     }
 
     pub(super) fn lose_unsynced(&mut self, ledger: &mut Ledger) {

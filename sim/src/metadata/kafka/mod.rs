@@ -15,7 +15,7 @@
 //! | `plan`, `stories`, `crew` | the faults of brokers, the topics with messages, and the checks at the end |
 //! | `process`, `broker` | the requests of a broker or controller for the log, and a broker's others |
 //! | `disk`, `messages`, `configs`, `release`, `estate` | its replicas, their messages, and its settings |
-//! | `volumes`, `answers`, `space` | its answers about the sizes and the ends of its logs; disks that can fill up |
+//! | `volumes`, `answers`, `space`, `capacity` | its answers about the sizes and the ends of its logs; disks that can fill up |
 //! | `ledger`, `epochs`, `history` | the promises about messages, about epochs, and of two quorums |
 //! | `hosted`, `site`, `link`, `requests` | a node, the hosts of one run, a connection, and its requests |
 //! | `judge`, `image` | the rule of each request, and the metadata as a broker has it |

@@ -95,6 +95,9 @@ pub(super) enum Action {
     /// Fills the brokers' disks to these percentages, lets them grow, and turns healing on.
     Stock {
         percents: Vec<u64>,
+        /// These brokers have their second directory on a volume of its own, with this percentage.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        second_volumes: Vec<(i32, u64)>,
     },
 }
 
@@ -240,8 +243,11 @@ pub(in crate::metadata) fn add_disks(schedule: &mut Schedule) {
         create(topic, replicas, &[(RETENTION, "-1"), (UNCLEAN, "false"), (ISR_MIN, "1")])
     });
     let mut steps: Vec<_> = heavy.collect();
-    let percents = (1..=BROKERS).map(|_| pick(rng, &[30, 50, 60, 70, 83, 90])).collect();
-    steps.push(Action::Stock { percents }.into());
+    let percent = |rng: &mut SeededRng| pick(rng, &[30, 50, 60, 70, 83, 90]);
+    let percents = (1..=BROKERS).map(|_| percent(rng)).collect();
+    let second = [2, 4].map(|id| rng.random_ratio(2, 3).then(|| (id, percent(rng))));
+    let second_volumes = second.into_iter().flatten().collect();
+    steps.push(Action::Stock { percents, second_volumes }.into());
     schedule.add(0, steps);
     for _ in 0..*end / 15_000 {
         let fault = pick(rng, &[Fault::Kill, Fault::Kill, Fault::FailDirectory, Fault::Refusing]);

@@ -1,19 +1,17 @@
-//! Disks that can fill up, for the scenario `healing`. All directories of a broker share one.
+//! Disks that can fill up, for the scenario `healing`. The directories of a broker share a volume,
+//! or each has its own.
 //!
 //! Messages are too few to fill a disk. So a replica also has *old data*: a number of bytes that a
 //! follower must copy, a little with each fetch, before it gets messages. Partitions and other files
 //! grow, but only while every replica that the metadata has assigned would still fit. So only a
 //! move can make a disk overflow.
 
-use std::collections::BTreeMap;
-
 use parking_lot::Mutex;
 use yakt::internal::kafka::inspect::Proposed;
-use yakt::internal::metadata::{HealChange, JobChange};
-use yakt::metadata::JobScope;
+use yakt::internal::metadata::JobChange;
 
-use super::capacity::{MESSAGE_BYTES, Space};
-use super::disk::{BROKERS, Disk};
+use super::capacity::{MESSAGE_BYTES, Usage};
+use super::disk::Disk;
 use crate::check::nanos;
 use crate::metadata::exemptions::{BLIND_JOB, UNKNOWN_SIZE};
 use crate::metadata::fleet::wire::Key;
@@ -28,17 +26,47 @@ pub(super) const FETCH_BYTES: u64 = UNIT / 2;
 /// Nothing grows beyond this use of a disk, in percent.
 pub(super) const GROWN_PERCENT: u64 = 95;
 
+/// The manual calls a volume nearly full from this use on, in percent.
+pub(super) const FULL_PERCENT: u64 = 85;
+
+/// By the manual, healing fills no volume beyond this use, in percent.
+pub(super) const ROOMY_PERCENT: u64 = 80;
+
 /// A node has a report of a broker that has been reachable for this time, in nanoseconds.
 const ANSWER_NANOS: u64 = 25_000_000_000;
 
-/// A leader's decision reaches the log within this time, in microseconds.
-const DECISION_MICROS: u64 = 20_000_000;
-
 impl Disk {
-    pub(super) fn used(&self) -> u64 {
-        let Some(Space { foreign, trash, .. }) = &self.space else { return 0 };
-        let trash = trash.iter().filter(|it| it.0 > nanos()).map(|it| it.1).sum::<u64>();
-        foreign + trash + self.replicas.keys().map(|key| self.bytes(*key)).sum::<u64>()
+    /// The place of the volume that has the replica of `key`.
+    pub(super) fn volume_of(&self, key: Key) -> Option<usize> {
+        let replica = self.replicas.get(&key)?;
+        Some(self.space.as_ref()?.place_of(&replica.directory, &self.directories))
+    }
+
+    /// The use of each volume that can fill up.
+    pub(super) fn usage(&self) -> Vec<Usage> {
+        let volumes = self.space.iter().flat_map(|it| &it.volumes).enumerate();
+        let all = volumes.map(|(place, volume)| {
+            let trash = volume.trash.iter().filter(|it| it.0 > nanos()).map(|it| it.1);
+            let own = self.replicas.keys().filter(|key| self.volume_of(**key) == Some(place));
+            let used = volume.foreign + trash.chain(own.map(|key| self.bytes(*key))).sum::<u64>();
+            Usage { used, capacity: volume.capacity }
+        });
+        all.collect()
+    }
+
+    /// The broker tells a node about its volumes.
+    pub(super) fn note_report(&mut self) {
+        let (usage, Self { space: Some(space), directories, process, .. }) = (self.usage(), self)
+        else {
+            return;
+        };
+        let working = directories.iter().filter(|it| Some(**it) != process.failed);
+        let most = working.map(|it| usage[space.place_of(it, directories)].percent(0)).max();
+        let if_told = |is_so: bool, before: Option<u64>| is_so.then(nanos).or(before);
+        space.told_full = if_told(most >= Some(FULL_PERCENT), space.told_full);
+        space.told_roomy = if_told(most < Some(ROOMY_PERCENT), space.told_roomy);
+        let is_closed = process.failed.is_some() || !process.cordoned.is_empty();
+        space.told_closed = if_told(is_closed, space.told_closed);
     }
 
     /// Copies some of the `old` data of a leader, within the `budget` of this round. Returns whether
@@ -49,20 +77,30 @@ impl Disk {
         old: u64,
         budget: &mut u64,
     ) -> Result<bool, String> {
+        let place = self.volume_of(key).unwrap_or(0);
         let Some(replica) = self.replicas.get_mut(&key) else { return Ok(true) };
         let lacking = old.saturating_sub(replica.old);
+        if let Some(space) = self.space.as_mut().filter(|it| it.volumes.len() > 1)
+            && std::mem::take(&mut replica.is_unforeseen)
+        {
+            space.volumes[place].capacity += lacking;
+        }
         let copied = match &self.space {
             None => lacking,
             Some(space) if space.is_stalled => 0,
             Some(_) => lacking.min(*budget),
         };
         (replica.old, *budget) = (old - lacking + copied, budget.saturating_sub(copied));
-        match &self.space {
-            Some(space) if copied > 0 && self.used() > space.capacity => {
-                Err(format!("disks: broker {} has no space left for {key:?}\n{space:?}", self.id))
-            }
-            _ => Ok(lacking == 0),
+        if copied > 0 && self.usage().get(place).is_some_and(|it| it.used > it.capacity) {
+            let Self { id, space, .. } = self;
+            return Err(format!("disks: broker {id} has no space left for {key:?}\n{space:?}"));
         }
+        Ok(lacking == 0)
+    }
+
+    /// Whether nothing has kept the nodes from having a report.
+    fn has_answered(&self) -> bool {
+        self.process.reachable.is_some_and(|since| nanos() > since + ANSWER_NANOS)
     }
 }
 
@@ -71,39 +109,62 @@ pub(super) fn size(disks: &[Mutex<Disk>], key: Key) -> u64 {
     disks.iter().map(|it| it.lock().bytes(key)).max().unwrap_or(0)
 }
 
-/// The use of `disk` once its replicas of these partitions are complete, and its capacity.
+/// The use of each volume of `disk`, once its replicas of these partitions are complete. A replica
+/// without a folder may get one on any volume.
 pub(super) fn committed(
     disks: &[Mutex<Disk>],
     disk: &Mutex<Disk>,
     own: impl Iterator<Item = Key>,
-) -> (u64, u64) {
+) -> Vec<Usage> {
     let full: Vec<_> = own.map(|key| (key, size(disks, key))).collect();
     let disk = disk.lock();
-    let owed = full.into_iter().map(|(key, size)| size - disk.bytes(key)).sum::<u64>();
-    (disk.used() + owed, disk.space.as_ref().map_or(0, |it| it.capacity))
+    let mut all = disk.usage();
+    for (place, usage) in all.iter_mut().enumerate() {
+        let own = full.iter().filter(|it| disk.volume_of(it.0).is_none_or(|it| it == place));
+        usage.used += own.map(|(key, size)| size - disk.bytes(*key)).sum::<u64>();
+    }
+    all
 }
 
 /// A restore gives replicas back to brokers that have deleted them. No job could prevent that.
-fn make_room(model: &Model, disks: &[Mutex<Disk>]) {
+pub(super) fn make_room(model: &Model, disks: &[Mutex<Disk>]) {
     for (id, disk) in (1..).zip(disks) {
         let own = model.partitions.iter().filter(|it| it.replicas.contains(&id));
-        let (used, _) = committed(disks, disk, own.map(|it| (it.topic, it.id)));
-        if let Some(space) = &mut disk.lock().space {
-            space.capacity = space.capacity.max(used / GROWN_PERCENT * 100);
+        let all = committed(disks, disk, own.map(|it| (it.topic, it.id)));
+        for (volume, it) in disk.lock().space.iter_mut().flat_map(|it| &mut it.volumes).zip(all) {
+            volume.capacity = volume.capacity.max(it.used / GROWN_PERCENT * 100);
         }
     }
 }
 
-/// Enlarges the disk of a job's target by the bytes of which the job cannot know: `unseen`, and those
-/// that its replicas lack of partitions without a leader that answers.
-fn allow_for_unknown(model: &Model, disks: &[Mutex<Disk>], target: u32, unseen: u64) {
+/// Enlarges the volumes of the targets of a job's new moves by the bytes of which the job cannot know.
+pub(super) fn allow_for_moves(
+    model: &Model,
+    content: &Proposed,
+    disks: &[Mutex<Disk>],
+) -> Result<(), String> {
+    let Some(JobChange::Advance { id, moves, outlook }) = job_change_in(content) else {
+        return Ok(());
+    };
+    for planned in moves {
+        for broker in planned.to.iter().filter(|id| !planned.from.contains(id)) {
+            let is_blind = outlook.bytes.is_none();
+            if is_blind && model.jobs.all[id].is_automatic() {
+                return Err(format!("healing: it copies to the unknown disk of {broker}"));
+            }
+            let size = size(disks, (planned.topic, planned.partition_id.get()));
+            allow_for_unknown(model, disks, broker.get(), is_blind.then_some(size));
+        }
+    }
+    Ok(())
+}
+
+/// The unknown bytes are an `unchecked` copy, and those that the replicas of `target` lack of
+/// partitions without a leader that answers.
+fn allow_for_unknown(model: &Model, disks: &[Mutex<Disk>], target: u32, unchecked: Option<u64>) {
     let disk = |id: u32| disks.get(id.wrapping_sub(1) as usize);
     let Some(own) = disk(target).filter(|it| it.lock().space.is_some()) else { return };
-    let answers = |id| {
-        disk(id)
-            .and_then(|it| it.lock().process.reachable)
-            .is_some_and(|since| nanos() > since + ANSWER_NANOS)
-    };
+    let answers = |id| disk(id).is_some_and(|it| it.lock().has_answered());
     let lagging = model
         .partitions
         .iter()
@@ -113,8 +174,9 @@ fn allow_for_unknown(model: &Model, disks: &[Mutex<Disk>], target: u32, unseen: 
         full - own.lock().bytes((it.topic, it.id))
     });
     let unknown = unknown.filter(|bytes| UNKNOWN_SIZE.excuses(*bytes >= UNIT)).sum::<u64>();
-    if let Some(space) = &mut own.lock().space {
-        space.capacity += unseen + unknown;
+    let unseen = unchecked.filter(|_| BLIND_JOB.excuses(!answers(target))).map_or(0, |it| 2 * it);
+    for volume in own.lock().space.iter_mut().flat_map(|it| &mut it.volumes) {
+        volume.capacity += unseen + unknown;
     }
 }
 
@@ -137,97 +199,23 @@ pub(super) fn check_room(content: &Proposed, disks: &[Mutex<Disk>]) -> Result<()
     }
 }
 
-/// Judges the leader's own decisions by the brokers' fate.
-#[derive(Debug, Default)]
-pub(super) struct HealingJudge {
-    /// The cluster time since which each broker is not active.
-    down: BTreeMap<u32, u64>,
-    /// The last cluster time at which it had been down for the set time.
-    due: BTreeMap<u32, u64>,
-    /// Whether the next state is that of a backup or an import.
-    pub(super) is_restored: bool,
-}
-
-impl HealingJudge {
-    /// `model` has applied the accepted command `content`.
-    pub(super) fn applied(
-        &mut self,
-        model: &Model,
-        content: &Proposed,
-        disks: &[Mutex<Disk>],
-    ) -> Result<(), String> {
-        if std::mem::take(&mut self.is_restored) {
-            make_room(model, disks);
-        }
-        for id in 1..=BROKERS.cast_unsigned() {
-            let since = self.down.remove(&id).unwrap_or(model.now);
-            if model.now >= since + u64::from(model.jobs.healing.after_ms) * 1_000 {
-                self.due.insert(id, model.now);
-            }
-            self.down.extend((!model.is_active(id)).then_some((id, since)));
-        }
-        match job_change_in(content) {
-            Some(JobChange::Heal(HealChange::Start { scope, brokers, .. })) => {
-                yakt::sometimes!("healing replaces a broker", *scope == JobScope::DownBroker);
-                yakt::sometimes!(
-                    "healing replaces a directory",
-                    *scope == JobScope::FailedDirectory
-                );
-                yakt::sometimes!("healing relieves a disk", *scope == JobScope::FullDisk);
-                yakt::sometimes!("healing spreads over the racks", *scope == JobScope::Racks);
-                let is_due =
-                    |id: u32| self.due.get(&id).is_some_and(|at| model.now <= at + DECISION_MICROS);
-                if *scope == JobScope::DownBroker && !brokers.iter().all(|id| is_due(id.get())) {
-                    return Err(format!("healing: {brokers:?} were not down for the set time"));
-                }
-            }
-            Some(JobChange::Advance { id, moves, outlook }) => {
-                for planned in moves {
-                    for broker in planned.to.iter().filter(|id| !planned.from.contains(id)) {
-                        let is_blind = outlook.bytes.is_none();
-                        if is_blind && model.jobs.all[id].is_automatic() {
-                            return Err(format!(
-                                "healing: it copies to the unknown disk of {broker}"
-                            ));
-                        }
-                        let size = size(disks, (planned.topic, planned.partition_id.get()));
-                        let unseen = if BLIND_JOB.excuses(is_blind) { 2 * size } else { 0 };
-                        allow_for_unknown(model, disks, broker.get(), unseen);
-                    }
-                }
-            }
-            _ => {}
-        }
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use yakt::metadata::Uuid;
 
+    use super::super::capacity::Space;
     use super::super::disk::Replica;
+    use super::super::estate::Estate;
     use super::super::release::Release;
     use super::*;
 
     #[test]
-    fn a_copy_that_overflows_its_disk_is_caught() {
-        let (mut disk, key) =
-            (Disk::new(1, Release::NEWEST, super::super::estate::Estate::PLAIN), (Uuid::max(), 0));
-        disk.space = Some(Space::new(10));
-        disk.replicas.insert(key, Replica::empty(Uuid::nil()));
+    fn a_copy_that_overflows_its_own_volume_is_caught() {
+        let (mut disk, key) = (Disk::new(2, Release::NEWEST, Estate::PLAIN), (Uuid::max(), 0));
+        let space = disk.space.insert(Space::of(2));
+        (space.volumes[0].capacity, space.volumes[1].capacity) = (1_000, 10);
+        disk.replicas.insert(key, Replica::empty(disk.directories[1]));
         assert_eq!(disk.copy_old(key, 20, &mut 10), Ok(false));
         assert!(disk.copy_old(key, 20, &mut 1).is_err());
-    }
-
-    #[test]
-    fn a_job_for_a_broker_that_was_only_briefly_down_is_caught() {
-        let (mut judge, mut model) = (HealingJudge::default(), Model::default());
-        let (scope, brokers) = (JobScope::DownBroker, [1.try_into().unwrap()].into());
-        let start = JobChange::Heal(HealChange::Start { scope, brokers, reason: String::new() });
-        let start = Proposed::Kafka(yakt::internal::metadata::KafkaChange::Job(start));
-        assert!(judge.applied(&model, &start, &[]).is_err());
-        model.now += u64::from(model.jobs.healing.after_ms) * 1_000;
-        assert_eq!(judge.applied(&model, &start, &[]), Ok(()));
     }
 }

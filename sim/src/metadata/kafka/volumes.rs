@@ -50,7 +50,7 @@ impl Disk {
         self.replicas.get(&key).map_or(0, |it| it.old + it.log.end() as u64 * MESSAGE_BYTES)
     }
 
-    fn answer(&self, frame: &[u8]) -> Vec<u8> {
+    fn answer(&mut self, frame: &[u8]) -> Vec<u8> {
         let ((header, body), mut bytes) = (Header::read(frame).expect("a header"), Vec::new());
         if header.key == ListOffsetsRequest::API.key {
             let request = header.body(body).expect("a well-formed request");
@@ -64,6 +64,7 @@ impl Disk {
         } else {
             assert_eq!(header.key, DescribeLogDirsRequest::API.key, "nodes only read from brokers");
             let request: DescribeLogDirsRequest = header.body(body).expect("a well-formed request");
+            self.note_report();
             let mut directories: Vec<_> =
                 self.directories.iter().map(|it| self.describe(*it)).collect();
             if let Some(asked) = request.topics {
@@ -90,7 +91,10 @@ impl Disk {
         }
         let own = self.replicas.iter().filter(|(_, it)| it.directory == directory).map(|it| *it.0);
         let (total, unused) = match &self.space {
-            Some(space) => (space.capacity, space.capacity.saturating_sub(self.used())),
+            Some(space) => {
+                let it = self.usage()[space.place_of(&directory, &self.directories)];
+                (it.capacity, it.capacity.saturating_sub(it.used))
+            }
             None => {
                 (VOLUME_BYTES, VOLUME_BYTES - own.clone().map(|key| self.bytes(key)).sum::<u64>())
             }

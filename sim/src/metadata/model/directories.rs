@@ -43,14 +43,14 @@ impl Model {
 
     /// Whether the directory of a replica works. An unknown one counts as working. The known
     /// ones of an unregistered broker are lost.
-    pub(super) fn is_online(&self, partition: &Partition, id: u32) -> bool {
+    pub(crate) fn is_online(&self, partition: &Partition, id: u32) -> bool {
         let directory = partition.directory(id);
         let owner = self.latest(id).filter(|it| it.status != "CLOSED");
         directory <= UNASSIGNED || owner.is_some_and(|it| it.directories().contains(&directory))
     }
 
     /// Whether broker `id` takes no new replica.
-    pub(super) fn is_cordoned(&self, id: u32) -> bool {
+    pub(crate) fn is_cordoned(&self, id: u32) -> bool {
         let Some(broker @ Broker { cordoned: Some(cordoned), .. }) = self.latest(id) else {
             return false;
         };

@@ -22,6 +22,14 @@ impl Model {
         self.rescue.diverged.contains_key(&id) && self.is_live(id)
     }
 
+    /// The partitions that wait for a comparison, or have a replica of another history.
+    pub(crate) fn disputed_partitions(&self) -> BTreeSet<(Uuid, u32)> {
+        let split = self.rescue.diverged.keys().flat_map(|id| {
+            self.partitions.iter().filter(|it| it.replicas.contains(id)).map(Partition::key)
+        });
+        self.rescue.witnesses.iter().map(|(key, _)| *key).chain(split).collect()
+    }
+
     fn is_returning(&self, id: u32) -> bool {
         self.rescue.diverged.get(&id) == Some(&true)
     }

@@ -37,7 +37,7 @@ impl Partition {
     }
 
     /// The replicas after the move in progress.
-    pub(super) fn target(&self) -> Vec<u32> {
+    pub(crate) fn target(&self) -> Vec<u32> {
         self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect()
     }
 

@@ -78,25 +78,28 @@ impl Crew {
             Rescue::of(&sources, now)
         };
         let backup = rescue.map_err(|it| it.1)?.backup()?;
-        *self.imported.lock() = Some(newest);
+        *self.imported.lock() = Some((newest, ids.to_vec()));
         Ok(Some(backup))
     }
 
-    /// The nodes are about to start from the copy of broker `newest`.
-    pub(super) fn expect_import(&self, newest: i32) {
+    /// The nodes are about to start from the copy of broker `newest`, one of the `sources`.
+    pub(super) fn expect_import(&self, (newest, sources): (i32, Vec<i32>)) {
         let (is_second, kept) = (self.is_outdated(newest), self.position(newest));
         yakt::sometimes!("the brokers' folders are imported a second time", is_second);
         for id in 1..=BROKERS {
             let is_outdated = self.position(id) > kept || (self.is_outdated(id) && !is_second);
             self.site.disk(id).lock().is_outdated = is_outdated;
         }
-        let is_split = (1..=BROKERS).any(|id| self.is_outdated(id));
+        let outdated: Vec<_> = (1..=BROKERS).filter(|id| self.is_outdated(*id)).collect();
+        let is_split = !outdated.is_empty();
         let image = self.site.replica(newest, |it| it.log.latest.clone());
         self.site.with_judges(|it| {
             it.ledger.imported(&image, is_split || it.ledger.published > kept.end);
             if is_split {
                 it.ledger.split();
             }
+            it.outdated.extend(outdated);
+            it.sources = Some(sources);
             it.imported = (!is_second).then_some(image);
         });
     }

@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use serde_json::json;
 use yakt::env::rt;
 
+use super::super::capacity::Space;
 use super::super::disk::below;
 use super::super::ledger::DATA;
 use super::super::plan::Fault;
@@ -83,6 +84,8 @@ impl Crew {
         let Some((id, wishes)) = found else { return Ok(()) };
         let (cluster, broker) = (&self.site.cluster, id.cast_signed());
         let bytes: u64 = wishes.iter().map(|it| size(self.site.disks(), it.key)).sum();
+        // On one volume, the moves that fit do not depend on the broker's choices.
+        self.change_space(broker, Space::join);
         self.change_space(broker, |it| it.is_stalled = true);
         let had_cancel = self.reports_cancel(id).await;
         for room in [bytes - UNIT / 2, bytes + UNIT / 2] {
@@ -177,15 +180,16 @@ impl Crew {
 
     /// The bytes that a disk may still get, once its replicas are complete.
     fn room(&self, broker: i32) -> i64 {
-        let (used, capacity) = self.site.committed(broker);
-        (capacity / 100 * TOLERATED_PERCENT).cast_signed() - used.cast_signed()
+        self.site.committed(broker)[0].room(TOLERATED_PERCENT)
     }
 
     /// Changes the files of other programs, so that the disk has this room.
     fn leave_room(&self, broker: i32, bytes: i64) {
-        self.change_space(broker, |it| it.trash.clear());
+        self.change_space(broker, |it| it.volumes[0].trash.clear());
         let surplus = self.room(broker) - bytes;
-        self.change_space(broker, |it| it.foreign = it.foreign.saturating_add_signed(surplus));
+        self.change_space(broker, |it| {
+            it.volumes[0].foreign = it.volumes[0].foreign.saturating_add_signed(surplus);
+        });
     }
 
     /// The running moves must fit the disk of broker `id`, and no other move may fit beside them.

@@ -24,6 +24,7 @@ mod admin;
 mod end;
 mod faults;
 mod findings;
+mod harms;
 mod healing;
 mod import;
 mod jobs;
@@ -43,8 +44,8 @@ pub(in crate::metadata) struct Crew {
     lost_configs: Mutex<Values>,
     /// The faults that have not ended, oldest first.
     faults: Mutex<Vec<(i32, Fault)>>,
-    /// The broker whose copy the import under way has chosen.
-    imported: Mutex<Option<i32>>,
+    /// The broker whose copy the import under way has chosen, and all whose folders it has read.
+    imported: Mutex<Option<(i32, Vec<i32>)>>,
     /// The task that lets the disks grow.
     growth: Mutex<Option<madsim::task::JoinHandle<()>>>,
 }
@@ -103,7 +104,9 @@ impl Crew {
                     site.route(|it| it == fault);
                 }));
             }
-            Action::Stock { percents } => self.stock(&percents).await,
+            Action::Stock { percents, second_volumes } => {
+                self.stock(&percents, &second_volumes).await
+            }
             Action::Mend { broker } => self.mend(broker, None),
             Action::Create { topic, replicas, configs } => {
                 self.create(name(topic), replicas, configs).await;

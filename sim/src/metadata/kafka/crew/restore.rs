@@ -46,7 +46,7 @@ impl Crew {
 
     /// The nodes are about to start from a backup, or from an import, that ends at `index`.
     pub(in super::super) fn restored(&self, index: u64) {
-        let imported = *self.imported.lock();
+        let imported = self.imported.lock().clone();
         self.site
             .cluster
             .watch()
@@ -55,11 +55,11 @@ impl Crew {
             it.answers.restored(if imported.is_some() { 0 } else { index });
             it.ledger.restored();
             std::mem::take(&mut it.full_isrs);
-            it.healing.is_restored = true;
+            it.is_restored = true;
             it.epochs = Epochs::default();
         });
-        if let Some(newest) = imported {
-            self.expect_import(newest);
+        if let Some(import) = imported {
+            self.expect_import(import);
         }
     }
 

@@ -49,6 +49,8 @@ pub(super) struct Ledger {
     pub(super) keeps_full_isrs: bool,
     /// Whether the present command is an election that the nodes hold by themselves.
     pub(super) is_automatic: bool,
+    /// Whether the present command is neither an election nor a repair.
+    pub(super) is_without_election: bool,
     /// The partitions for which the last command of the nodes has held an unclean election.
     pub(super) elected: Vec<PartitionRecord>,
     /// Whether the next state is that of a backup.
@@ -105,7 +107,7 @@ enum Guard {
 struct Occasion<'a> {
     /// The brokers whose registration the command has added, replaced or removed.
     replaced: &'a BTreeSet<i32>,
-    /// Whether the command has changed no broker.
+    /// Whether the command is an election or a repair, and has changed no broker.
     is_by_operator: bool,
     allows_unclean: bool,
     is_by_kafka: bool,
@@ -136,7 +138,8 @@ impl Ledger {
         // An unregistered broker stays in the ELR until it returns, and that return is never clean.
         let added = image.brokers.iter().filter(|(id, _)| !before.contains_key(id));
         let replaced = &replaced.chain(added).map(|(id, _)| *id).collect();
-        let is_by_operator = before == image.brokers;
+        let is_by_operator =
+            before == image.brokers && (self.is_by_kafka || !self.is_without_election);
         self.accounts.retain(|key, _| image.partitions.contains_key(&(key.0, key.1.cast_signed())));
         for record in image.partitions.values() {
             let name = image.topics.get(&record.topic).filter(|name| name.starts_with(DATA));

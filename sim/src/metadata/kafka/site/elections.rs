@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use yakt::internal::kafka::inspect::Proposed;
-use yakt::internal::metadata::{ElectionCause, KafkaChange, LogEnd};
+use yakt::internal::metadata::{Change, ElectionCause, KafkaChange, LogEnd};
 use yakt::metadata::BrokerId;
 
 use super::super::configs::allows_unclean;
@@ -12,6 +12,7 @@ use super::super::disk::stated_directory;
 use super::super::ledger::key;
 use super::Judges;
 use crate::check::nanos;
+use crate::metadata::model::change_in;
 use crate::metadata::{Metadata, exemptions};
 
 /// The time for which the manual lets an election wait for the directory of a replica.
@@ -25,6 +26,16 @@ const GUESS_WAIT: Duration = Duration::from_secs(25);
 
 pub(super) fn is_automatic(command: &Proposed) -> bool {
     matches!(command, Proposed::Kafka(KafkaChange::InstallLeaders(it)) if it.cause == ElectionCause::Automatic)
+}
+
+/// Whether `command` is an election, a repair, or the first step after a restore.
+pub(super) fn may_elect(command: &Proposed) -> bool {
+    matches!(change_in(command), Some(Change::ElectLeaders(_)))
+        || matches!(
+            command,
+            Proposed::Resume
+                | Proposed::Kafka(KafkaChange::InstallLeaders(_) | KafkaChange::Repair(_))
+        )
 }
 
 impl Judges {

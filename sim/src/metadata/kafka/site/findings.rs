@@ -2,7 +2,7 @@
 
 use yakt::internal::kafka::inspect::Proposed;
 use yakt::internal::kafka::protocol::resource::BROKER;
-use yakt::internal::metadata::{Finding, KafkaChange};
+use yakt::internal::metadata::{DivergentFetch, Finding, KafkaChange};
 
 use super::super::configs::ISR_MIN;
 use super::super::disk::Disk;
@@ -13,10 +13,12 @@ use crate::check::nanos;
 const LAG_SECONDS: u64 = 5;
 const CALL_SECONDS: u64 = 15;
 
+fn was_hindered(disk: &Disk, seconds: u64) -> bool {
+    disk.process.reachable.is_none_or(|it| nanos() < it + seconds * 1_000_000_000)
+}
+
 fn is_true(finding: &Finding, disk: &Disk) -> bool {
-    let was_hindered = |seconds: u64| {
-        disk.process.reachable.is_none_or(|it| nanos() < it + seconds * 1_000_000_000)
-    };
+    let was_hindered = |seconds| was_hindered(disk, seconds);
     match finding {
         Finding::Called { file, obstacle } => {
             file.is_none_or(|it| it == disk.estate.file)
@@ -42,6 +44,19 @@ impl Judges {
                         && !is_true(finding, &disk) =>
                 {
                     return Err(format!("findings: {finding:?} is false for broker {}", disk.id));
+                }
+                KafkaChange::NoteDivergence(
+                    broker,
+                    DivergentFetch::Ahead | DivergentFetch::OtherRescue,
+                ) if broker.broker_id.get().cast_signed() == disk.id
+                    && !self.outdated.contains(&disk.id) =>
+                {
+                    return Err(format!("findings: broker {} has no other history", disk.id));
+                }
+                KafkaChange::NoteUnreached(Some(node))
+                    if !self.was_misrouted && !was_hindered(&disk, CALL_SECONDS) =>
+                {
+                    return Err(format!("findings: broker {} reaches node {node}", disk.id));
                 }
                 KafkaChange::Found { .. } => true,
                 KafkaChange::TurnOnEligible | KafkaChange::UpdateFeatures(_) => {

@@ -1,6 +1,6 @@
 //! Kafka's brokers and controllers in one run, and its judges.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use yakt::internal::kafka::inspect::Proposed;
 use yakt::internal::raft::{LogEntry, Reply};
 use yakt::node::NodeId;
 
+use self::healing::{EntryTime, HealingJudge};
 pub(super) use self::replicas::{Moment, pause};
 pub(super) use super::disk::BROKERS;
 use super::disk::Disk;
@@ -23,8 +24,7 @@ use super::kraft::{self, Replica};
 use super::ledger::Ledger;
 use super::release::Release;
 use super::security::{Setup, session_millis};
-use super::space::HealingJudge;
-use super::space::check_room;
+use super::space::{allow_for_moves, check_room, make_room};
 use crate::check::facts::Facts;
 use crate::check::nanos;
 use crate::cluster::Cluster;
@@ -41,6 +41,8 @@ use crate::record::{Violation, hosts};
 mod elections;
 mod findings;
 mod follower;
+pub(super) mod healing;
+mod imports;
 mod members;
 mod replicas;
 mod space;
@@ -65,10 +67,18 @@ pub(in crate::metadata) struct Judges {
     pub(super) history: History,
     has_history: bool,
     stale: stale::StaleBrokers,
-    pub(super) healing: HealingJudge,
+    healing: HealingJudge,
+    /// Whether the next state is that of a backup or an import.
+    pub(super) is_restored: bool,
     disks: Arc<[Mutex<Disk>]>,
     /// The copy that the next state must have come from.
     pub(super) imported: Option<Image>,
+    /// The brokers whose folders the import of the next state has read.
+    pub(super) sources: Option<Vec<i32>>,
+    /// The brokers that have had outdated metadata at some time.
+    pub(super) outdated: BTreeSet<i32>,
+    /// Whether a node has had a wrong address for brokers at some time.
+    was_misrouted: bool,
     /// The partitions that waited for the logs of two histories, before the last command. Each has
     /// the first leader epoch after the import, unless a later event excuses a loss.
     disputed: BTreeMap<Key, Option<u32>>,
@@ -88,6 +98,10 @@ impl Judges {
             epochs,
             history,
             imported: None,
+            sources: None,
+            outdated: BTreeSet::new(),
+            was_misrouted: false,
+            is_restored: false,
             disputed: BTreeMap::new(),
             full_isrs: members::FullIsrs::default(),
             session: Duration::from_millis(session_millis(actors).into()),
@@ -134,7 +148,10 @@ impl BrokerJudge for Judges {
             return Ok(());
         };
         if let Some(copy) = self.imported.take() {
-            check_import(copy, image)?;
+            imports::check_objects(copy, image)?;
+        }
+        if let Some(sources) = self.sources.take() {
+            imports::check_brokers(&sources, image, state)?;
         }
         let is_own = !(self.has_history
             && (oracle.has_inherited_at(index) || self.answers.model().is_passive()));
@@ -155,13 +172,19 @@ impl BrokerJudge for Judges {
         }
         if let Some((last, _)) = oracle.newest().filter(|(it, _)| it.index == index) {
             check_room(&last.command.content, &self.disks)?;
-            if last.answer.is_ok() {
-                self.healing.applied(self.answers.model(), &last.command.content, &self.disks)?;
-            }
         }
         let last =
             oracle.newest().map(|(it, _)| it).filter(|it| it.index == index && it.answer.is_ok());
         let command = last.map_or(&Proposed::Tick, |it| &it.command.content);
+        if std::mem::take(&mut self.is_restored) {
+            make_room(self.answers.model(), &self.disks);
+            self.healing = HealingJudge::default();
+        }
+        let (stamp, term) = (state.last_stamp().micros(), entry.log_id.leader_id.term);
+        let (now, model) = (EntryTime { nanos: nanos(), stamp, term }, self.answers.model());
+        self.healing.applied(now, model, command, &self.disks)?;
+        allow_for_moves(model, command, &self.disks)?;
+        self.ledger.is_without_election = !elections::may_elect(command);
         self.ledger.keeps_full_isrs = self.answers.model().keeps_findings();
         self.ledger.is_automatic = elections::is_automatic(command);
         if is_own {
@@ -183,21 +206,6 @@ impl BrokerJudge for Judges {
     fn finish(&self, _: &Oracle, exchanges: &[Exchange], _: &Facts) -> Result<usize, Violation> {
         self.answers.finish(exchanges)
     }
-}
-
-/// An import keeps every object of its `copy`, apart from the lost controllers. It skips epochs and
-/// ids, and may elect.
-fn check_import(mut copy: Image, found: &Image) -> Result<(), String> {
-    for (key, it) in &mut copy.partitions {
-        let new = found
-            .partitions
-            .get(key)
-            .filter(|new| new.replicas == it.replicas && new.leader_epoch >= it.leader_epoch);
-        *it = new.ok_or_else(|| format!("import: it has lost {it:?}"))?.clone();
-    }
-    copy.next_producer_id = copy.next_producer_id.max(found.next_producer_id);
-    copy.controllers.clone_from(&found.controllers);
-    found.compare(&copy).map_err(|it| format!("import: it has {it}"))
 }
 
 pub(in crate::metadata) struct Site {
@@ -254,6 +262,7 @@ impl Site {
     /// Returns the number of this fault.
     pub(super) fn misroute(&self, node: NodeId) -> usize {
         let (net, own) = (self.cluster.world().net(), hosts::host(node));
+        self.with_judges(|it| it.was_misrouted = true);
         net.redirect((&own, PORT), &host(1));
         for id in self.ids() {
             net.reset_connections(&own, &host(id));

@@ -1,5 +1,6 @@
 //! The use and the growth of the brokers' disks.
 
+use super::super::capacity::Usage;
 use super::super::disk::below;
 use super::super::ledger::key;
 use super::super::space::{GROWN_PERCENT, UNIT, committed, size};
@@ -15,8 +16,8 @@ impl Site {
         all.unwrap_or_default()
     }
 
-    /// The use of a disk once its replicas are complete, and its capacity.
-    pub(in super::super) fn committed(&self, id: i32) -> (u64, u64) {
+    /// The use of each volume of a broker, once its replicas are complete.
+    pub(in super::super) fn committed(&self, id: i32) -> Vec<Usage> {
         let own = self.assignments().into_iter().filter(|it| it.1.contains(&id));
         committed(self.disks(), self.disk(id), own.map(|it| it.0))
     }
@@ -24,14 +25,12 @@ impl Site {
     /// Lets the files of other programs on one broker grow, and one partition.
     pub(in super::super) fn grow(&self, growing: i32) {
         let bytes = UNIT / 4;
-        let has_room = |id: &i32| {
-            let (used, capacity) = self.committed(*id);
-            used + bytes <= capacity / 100 * GROWN_PERCENT
-        };
+        let fits = |it: &Usage| it.room(GROWN_PERCENT) >= bytes.cast_signed();
+        let has_room = |id: &i32| self.committed(*id).iter().all(fits);
         if has_room(&growing)
             && let Some(space) = &mut self.disk(growing).lock().space
         {
-            space.foreign += bytes;
+            space.volumes[0].foreign += bytes;
         }
         let mut all = self.assignments();
         all.retain(|it| size(self.disks(), it.0) >= UNIT);

@@ -15,7 +15,7 @@ pub(crate) type Harm = (JobScope, Option<u32>);
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Healing {
     pub(crate) is_on: bool,
-    pub(super) is_suspended: bool,
+    pub(crate) is_suspended: bool,
     pub(crate) after_ms: u32,
     throttle: u64,
     max_moves: u16,

@@ -96,6 +96,7 @@ impl Promises {
             Some(JobChange::End { id, failure: None, .. }) => {
                 check_goal(&after.jobs.all[id], after)?;
             }
+            Some(JobChange::End { id, .. }) => check_failure(&before.jobs.all[id])?,
             Some(_) => {}
         }
         self.of_jobs.extend(&(&new - &old) - &self.of_operators);
@@ -260,4 +261,11 @@ fn check_goal(job: &Job, model: &Model) -> Checked {
         _ => job.drained().iter().any(|id| it.replicas.contains(id)),
     });
     missed.map_or(Ok(()), |it| Err(format!("a job is done before its goal\n{job:?}\n{it:?}")))
+}
+
+/// A job fails only if partitions cannot move. A rebalance may also lack a broker's report, and a new
+/// factor may have become illegal.
+fn check_failure(job: &Job) -> Checked {
+    let needs_obstacle = matches!(job.goal, JobGoal::Drain(_) | JobGoal::Scoped(_));
+    ensure(job.outlook.stuck > 0 || !needs_obstacle, "a job fails, but no partition is stuck")
 }

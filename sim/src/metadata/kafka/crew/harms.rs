@@ -1,0 +1,253 @@
+//! One harm in a cluster that healing has brought to rest. Nobody mends it by hand.
+//!
+//! Among faults, these orders of events are rare, and growing files hide the limits of a plan. The
+//! [judge](super::super::site::healing) sees each decision, so most stories only set the scene.
+
+use std::time::Duration;
+
+use serde_json::json;
+use yakt::env::rt;
+
+use super::super::capacity::REPORT_NANOS;
+use super::super::disk::below;
+use super::super::plan::Fault;
+use super::super::site::BROKERS;
+use super::super::site::healing::DECISION_NANOS;
+use super::super::space::{ROOMY_PERCENT, UNIT};
+use super::Crew;
+use super::healing::{HEALING_LIMIT, REST, any_broker, is_idle};
+use crate::metadata::jobs::{self, Brokers, steer};
+use crate::metadata::model::Model;
+use crate::record::Violation;
+use crate::record::request::Request;
+use crate::world::env::SimEnv;
+
+/// Longest time until healing has begun a job, or has given up a copy that does not fit.
+const REACTION_LIMIT: Duration = Duration::from_secs(15);
+
+/// By the manual, a plan leaves a tenth of each volume free.
+const PLANNED_PERCENT: u64 = 90;
+
+type Checked = Result<(), Violation>;
+
+impl Crew {
+    pub(super) async fn do_harm(&self) -> Checked {
+        match self.site.cluster.world().draw() % 8 {
+            0 => self.lose_broker_for_good().await,
+            1 => self.fill_disk_during_copy().await,
+            2 => self.lose_directory_for_good().await,
+            3 => self.interrupt_wait().await,
+            4 => self.restart_after_cancel().await,
+            5 | 6 => self.move_among_tight_volumes().await,
+            _ => Ok(()),
+        }
+    }
+
+    /// Other files fill each volume of a broker to `percent`.
+    fn fill(&self, id: u32, percent: u64) {
+        let all = self.site.committed(id.cast_signed());
+        self.change_space(id.cast_signed(), |space| {
+            for (volume, it) in space.volumes.iter_mut().zip(all) {
+                volume.foreign += it.room(percent).max(0).unsigned_abs();
+            }
+        });
+    }
+
+    fn stall(&self, is_stalled: bool) {
+        (1..=BROKERS).for_each(|id| self.change_space(id, |it| it.is_stalled = is_stalled));
+    }
+
+    /// A broker is down, and the wait for it must begin again: after a hold, after its maintenance, or
+    /// under a new leader.
+    async fn interrupt_wait(&self) -> Checked {
+        let (cluster, down) = (&self.site.cluster, any_broker().cast_signed());
+        let (other, due) = (down % BROKERS + 1, Duration::from_nanos(DECISION_NANOS));
+        self.enlarge_disks();
+        self.insist(json!({ "afterMs": 8_000 }), |it| it.jobs.healing.after_ms == 8_000).await?;
+        self.begin(down, Fault::Kill);
+        match below(3) {
+            0 => {
+                self.begin(other, Fault::Kill);
+                rt::sleep::<SimEnv>(due).await;
+                self.mend(other, Some(Fault::Kill));
+            }
+            1 => {
+                let is_unmarked = |it: &Model| it.jobs.healing.maintenance.is_empty();
+                self.insist(json!({ "beginMaintenance": [down] }), |it| !is_unmarked(it)).await?;
+                rt::sleep::<SimEnv>(due).await;
+                self.insist(json!({ "endMaintenance": [down] }), is_unmarked).await?;
+            }
+            _ => {
+                rt::sleep::<SimEnv>(Duration::from_secs(9)).await;
+                let leader = cluster.wait_for_leader().await?;
+                cluster.kill(leader);
+                cluster.start(leader);
+            }
+        }
+        rt::sleep::<SimEnv>(REST).await;
+        self.mend(down, Some(Fault::Kill));
+        jobs::wind_up(self).await
+    }
+
+    /// The operator cancels a job, and the broker dies while its harm lasts.
+    async fn restart_after_cancel(&self) -> Checked {
+        let (id, is_full) = (any_broker().next_multiple_of(2), below(2) == 0);
+        self.enlarge_disks();
+        self.stall(true);
+        if is_full {
+            self.fill(id, 88);
+        } else {
+            self.begin(id.cast_signed(), Fault::FailDirectory);
+        }
+        let open =
+            || self.model().jobs.all.into_iter().find(|it| it.1.is_open()).ok_or(String::new());
+        // The broker may have nothing that could move.
+        if let Ok((job, _)) = self.site.cluster.wait_for(REACTION_LIMIT, open).await {
+            jobs::ask(self, steer(job, "cancel")).await;
+            // No decision from before the harm is under way after this time.
+            let age = if is_full { REPORT_NANOS } else { DECISION_NANOS };
+            rt::sleep::<SimEnv>(Duration::from_nanos(age)).await;
+            self.begin(id.cast_signed(), Fault::Kill);
+            rt::sleep::<SimEnv>(REST).await;
+        }
+        self.stall(false);
+        self.mend_all();
+        self.site.disk(id.cast_signed()).lock().process.wants_to_stop |= !is_full;
+        jobs::wind_up(self).await
+    }
+
+    /// Each volume has its own room, and nothing grows. Then one disk is relieved, or one broker is
+    /// drained. No volume that gets a copy may end above the manual's limit.
+    async fn move_among_tight_volumes(&self) -> Checked {
+        let (source, is_drain) = (any_broker().cast_signed(), below(2) == 0);
+        let limit = if is_drain { PLANNED_PERCENT } else { ROOMY_PERCENT };
+        self.insist(json!({ "enabled": false }), |it| !it.jobs.healing.is_on).await?;
+        for id in 1..=BROKERS {
+            for place in 0..self.site.committed(id).len() {
+                let percent = limit - [1, 4, 8, 40][below(4)];
+                self.resize(id, place, if id == source { 88 } else { percent }, true);
+            }
+        }
+        rt::sleep::<SimEnv>(REST).await;
+        let before: Vec<_> = (1..=BROKERS).map(|id| self.site.committed(id)).collect();
+        if is_drain {
+            let drain = json!({ "kind": "drain", "brokers": [source] });
+            jobs::ask(self, Request::post("/start_job", drain)).await;
+        } else {
+            self.insist(json!({ "enabled": true }), |it| it.jobs.healing.is_on).await?;
+        }
+        let overfull = || {
+            (1..=BROKERS).zip(&before).find_map(|(id, before)| {
+                // A replica without a folder counts for every volume, so only real bytes show a copy.
+                let now = self.site.disk(id).lock().usage();
+                let mut both = now.into_iter().zip(before);
+                let found =
+                    both.find(|(now, before)| now.used > before.used && now.room(limit) < 0);
+                found.map(|(now, _)| {
+                    format!("disks: a job fills broker {id} above {limit}%: {now:?}")
+                })
+            })
+        };
+        // The wait ends with an error if no volume gets too full.
+        let found = self.site.cluster.wait_for(2 * REST, || overfull().ok_or(String::new())).await;
+        if let Ok(what) = found {
+            return Err(Violation::safety(what));
+        }
+        self.enlarge_disks();
+        jobs::wind_up(self).await
+    }
+
+    async fn lose_broker_for_good(&self) -> Checked {
+        let (cluster, dead) = (&self.site.cluster, any_broker());
+        self.enlarge_disks();
+        self.begin(dead.cast_signed(), Fault::Kill);
+        let is_replaced = || {
+            let model = self.model();
+            let mut own = model.partitions.iter().filter(|it| it.replicas.contains(&dead));
+            match own.find(|it| {
+                it.moves() || (it.leader.is_some() && it.replicas.len() < BROKERS as usize)
+            }) {
+                None if !model.is_active(dead) && is_idle(&model) => Ok(()),
+                left => Err(format!(
+                    "healing: broker {dead} is not replaced\n{left:?}\n{:?}",
+                    model.jobs
+                )),
+            }
+        };
+        cluster.wait_for(HEALING_LIMIT, is_replaced).await?;
+        self.mend(dead.cast_signed(), Some(Fault::Kill));
+        jobs::wind_up(self).await
+    }
+
+    async fn lose_directory_for_good(&self) -> Checked {
+        // The even brokers have a second directory.
+        let id = any_broker().next_multiple_of(2);
+        self.enlarge_disks();
+        self.begin(id.cast_signed(), Fault::FailDirectory);
+        let has_failed = |key| {
+            let disk = self.site.disk(id.cast_signed()).lock();
+            disk.replicas.get(&key).is_some_and(|it| Some(it.directory) == disk.process.failed)
+        };
+        let is_replaced = || {
+            let model = self.model();
+            let mut own = model
+                .partitions
+                .iter()
+                .filter(|it| it.replicas.contains(&id) && has_failed((it.topic, it.id)));
+            match own.find(|it| {
+                it.moves() || (it.leader.is_some() && it.replicas.len() < BROKERS as usize)
+            }) {
+                None if is_idle(&model) => Ok(()),
+                left => Err(format!(
+                    "healing: a directory of broker {id} is not replaced\n{left:?}\n{:?}",
+                    model.jobs
+                )),
+            }
+        };
+        self.site.cluster.wait_for(HEALING_LIMIT, is_replaced).await?;
+        self.mend(id.cast_signed(), Some(Fault::FailDirectory));
+        jobs::wind_up(self).await
+    }
+
+    /// One disk is nearly full. While healing relieves it, the target's own files grow.
+    async fn fill_disk_during_copy(&self) -> Checked {
+        let (cluster, full) = (&self.site.cluster, any_broker());
+        self.enlarge_disks();
+        let copies = || {
+            let moves = self.model().jobs.all.into_values().flat_map(|job| job.moves);
+            let heavy = moves.filter(|(key, it)| {
+                self.site.disk(it.origin[0].cast_signed()).lock().bytes(*key) >= UNIT
+            });
+            heavy.flat_map(|(_, it)| it.added().collect::<Vec<_>>()).collect::<Vec<_>>()
+        };
+        self.stall(true);
+        self.fill(full, 88);
+        // Its partitions may have no other broker to go to. The check of the warnings judges that.
+        let target = cluster.wait_for(REACTION_LIMIT, || copies().pop().ok_or(String::new())).await;
+        if let Ok(target) = target {
+            if cluster.world().draw().is_multiple_of(8) {
+                self.await_blocked_job().await?;
+            }
+            self.fill(target, 100);
+            let is_given_up = || {
+                let goes_on = || format!("disks: a copy goes on that will fill broker {target}");
+                copies().contains(&target).then(goes_on).map_or(Ok(()), Err)
+            };
+            cluster.wait_for(REACTION_LIMIT, is_given_up).await?;
+            yakt::sometimes!("a copy that no longer fits is given up", true);
+        }
+        self.stall(false);
+        self.await_rest().await?;
+        self.check_warnings().await
+    }
+
+    async fn await_blocked_job(&self) -> Checked {
+        let is_blocked = || {
+            let mut all = self.model().jobs.all.into_values().map(|job| job.outlook);
+            let names_cause = |reason: &String| reason.contains("fetches nothing");
+            let found = all.find(|it| it.is_blocked && it.reason.as_ref().is_some_and(names_cause));
+            found.map(drop).ok_or("jobs: a copy without progress is not blocked".to_owned())
+        };
+        self.site.cluster.wait_for(HEALING_LIMIT, is_blocked).await
+    }
+}
