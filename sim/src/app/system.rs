@@ -174,6 +174,11 @@ impl Service for AppSystem {
         Request::post(QUERY, self.probes().query.clone())
     }
 
+    /// A service without events refuses it, which also ends it.
+    fn stream(&self) -> Option<Request> {
+        Some(Request::get("/events"))
+    }
+
     fn stale_read(&self) -> Option<Request> {
         Some(Request::post(STALE_QUERY, self.probes().query.clone()))
     }

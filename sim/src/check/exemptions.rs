@@ -81,8 +81,8 @@ table! {
     LATE_STOP = excuse("endurance", "a slow node stops late", "its disk or a pause delays it");
     BREACH = excuse(
         "endurance",
-        "a node stops after any node's rollback",
-        "it cannot tell whose directory has lost entries",
+        "a node stops after its own rollback, or is contradicted after any",
+        "in a contradiction, it cannot tell whose directory has lost entries",
     );
     SECOND_DIRECTORY = excuse(
         "endurance",

@@ -153,6 +153,10 @@ impl Cluster {
                 Err(RunError::Refused(_)) => {
                     SECOND_DIRECTORY.excuses(inner.destroyed.contains(&id) || is_member_again)
                 }
+                // Only its own directory can lack what it has acknowledged.
+                Err(RunError::Breach(Breach::Lost { .. })) => {
+                    BREACH.excuses(inner.relapsed.contains(&id))
+                }
                 // The directory of this node or of the leader returned to an earlier state.
                 Err(_) if is_breach => BREACH.excuses(!inner.relapsed.is_empty()),
                 Err(_) => FAULTY_HOST.excuses(process.may_fail),

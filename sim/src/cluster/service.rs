@@ -95,6 +95,11 @@ pub trait Service: Sync {
         Vec::new()
     }
 
+    /// A request for a stream that lasts for as long as its node has a majority.
+    fn stream(&self) -> Option<Request> {
+        None
+    }
+
     /// A read that a node answers from its own state, without a leader.
     fn stale_read(&self) -> Option<Request> {
         None

@@ -61,6 +61,11 @@ impl Client {
         }
     }
 
+    /// Makes the client wait this long for each answer.
+    pub(crate) fn with_patience(self, patience: Duration) -> Self {
+        Self { patience, ..self }
+    }
+
     /// Sets the flag that [`should_stop`](Self::should_stop) reads.
     pub(super) fn stopped_by(self, stop: Arc<AtomicBool>) -> Self {
         Self { stop, ..self }

@@ -44,6 +44,9 @@ const LEADER_DOWN_MILLIS: u64 = 1_000;
 /// Time in which clients and brokers get a leader's answer, in milliseconds.
 const ANSWER_MILLIS: u64 = 30;
 
+/// A heartbeat has at most this many bytes, and the first append of a new leader has more.
+const HEARTBEAT_BYTES: u64 = 100;
+
 fn sequence(of: Target, steps: impl IntoIterator<Item = Fault>) -> Fault {
     Fault::Sequence { of, steps: steps.into_iter().collect() }
 }
@@ -300,11 +303,16 @@ pub(super) fn copy(target: Target, unseen: bool, headless: bool, silent: bool) -
     sequence(target, steps)
 }
 
-/// The leader commits a write, but no follower learns of that. Its successor has slow disks, so it
-/// leads for a while before its first commit. Its state then lacks what clients have seen.
-pub(super) fn late_first_commit(nodes: NodeId, latency: u64) -> Fault {
-    let slow =
-        Fault::SlowStorage { first: 1, count: nodes, latency, length: TO_THE_END, kill: None };
+/// The leader commits a write, but no follower learns of that. Its successor leads for a while before
+/// its first commit, so its state lacks what clients have seen. Either all disks are slow, or only its
+/// heartbeats arrive.
+pub(super) fn late_first_commit(nodes: NodeId, latency: u64, has_slow_disks: bool) -> Fault {
+    let length = 2 * latency;
+    let slow = if has_slow_disks {
+        Fault::SlowStorage { first: 1, count: nodes, latency, length, kill: None }
+    } else {
+        Fault::BlackHole { target: Target::Leader, bytes: HEARTBEAT_BYTES, length }
+    };
     sequence(
         Target::Leader,
         [
@@ -317,7 +325,7 @@ pub(super) fn late_first_commit(nodes: NodeId, latency: u64) -> Fault {
             meanwhile(slow),
             meanwhile(Fault::Read { target: None, count: nodes }),
             meanwhile(write(Target::Leader, 1)),
-            wait(2 * latency),
+            wait(length),
         ],
     )
 }

@@ -64,7 +64,8 @@ fn draw_sequence(rng: &mut SeededRng, settings: &Settings) -> (Family, Fault) {
     let nodes = settings.nodes;
     match rng.random_range(0..4) {
         0 if nodes >= 3 => {
-            (Family::Slow, sequences::late_first_commit(nodes, rng.random_range(300..1_500)))
+            let latency = rng.random_range(300..1_500);
+            (Family::Slow, sequences::late_first_commit(nodes, latency, rng.random()))
         }
         1 if nodes >= 3 => {
             let entries = (rng.random_range(1..=3), rng.random_range(0..=3));

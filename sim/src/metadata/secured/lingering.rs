@@ -1,4 +1,4 @@
-//! Changes that the nodes have admitted, but whose bodies are held back.
+//! Requests that the nodes have admitted, and that last: changes whose bodies are held back, and streams.
 
 use std::io;
 use std::ops::RangeInclusive;
@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use yakt::env::{Stream, rt};
 use yakt::internal::transport::Transport;
 use yakt::node::NodeId;
+use yakt::transport::TlsOptions;
 
 use super::visits::{Pass, Visitor};
 use crate::record::Violation;
@@ -49,6 +50,25 @@ async fn begin(
     if answer == CONTINUE { Ok(stream) } else { Err(io::ErrorKind::PermissionDenied.into()) }
 }
 
+/// Opens a watch, and returns it once the node has admitted it.
+async fn watch(
+    env: &SimEnv,
+    transport: &Transport,
+    id: NodeId,
+    header: &str,
+) -> io::Result<impl Stream + use<>> {
+    const OK: &[u8] = b"HTTP/1.1 200";
+    let addr = http(id);
+    let mut stream = transport.dial(env, &addr).await?;
+    let head =
+        format!("GET /watch/0 HTTP/1.1\r\nhost: {addr}\r\n{header}connection: close\r\n\r\n");
+    stream.write_all(head.as_bytes()).await?;
+    stream.flush().await?;
+    let mut answer = [0; OK.len()];
+    stream.read_exact(&mut answer).await?;
+    if answer == OK { Ok(stream) } else { Err(io::ErrorKind::PermissionDenied.into()) }
+}
+
 async fn finish(mut stream: impl Stream) -> io::Result<String> {
     stream.write_all(BODY.as_bytes()).await?;
     stream.flush().await?;
@@ -64,16 +84,46 @@ async fn successes<T: Send>(works: Vec<impl Future<Output = io::Result<T>> + Sen
 }
 
 impl Visitor {
+    fn header_and_tls(&self, pass: Pass) -> (String, Option<TlsOptions>) {
+        let (token, tls) = self.credentials(pass);
+        let header = token.map(|it| format!("authorization: Bearer {}\r\n", it.expose()));
+        (header.unwrap_or_default(), tls)
+    }
+
+    /// Watches the metadata at every node. After `revoking`, all these streams must end.
+    pub(super) async fn watch_until(
+        &self,
+        pass: Pass,
+        revoking: impl Future<Output = Result<(), Violation>>,
+    ) -> Result<(), Violation> {
+        let ((header, tls), size) = (self.header_and_tls(pass), self.cluster.size());
+        let (admit, admitted) = oneshot::channel();
+        let reading = self.cluster.world().start("watcher", move |env| async move {
+            let transport = Transport::of_client(&env, tls);
+            let heads = (1..=size).map(|id| watch(&env, &transport, id, &header)).collect();
+            let streams = successes(heads).await;
+            if admit.send(streams.len()).is_ok() {
+                // A broken stream has ended too.
+                let read = async |mut it| tokio::io::copy(&mut it, &mut tokio::io::sink()).await;
+                join_all(streams.into_iter().map(read).collect::<Vec<_>>()).await;
+            }
+        });
+        if !matches!(admitted.await, Ok(1..)) {
+            return Err(Violation::liveness("security: no node admits a valid watcher"));
+        }
+        revoking.await?;
+        let ended = rt::timeout::<SimEnv, _>(PATIENCE, reading).await.map(drop);
+        ended
+            .ok_or_else(|| Violation::safety("security: a stream outlives its caller's revocation"))
+    }
+
     /// Sends the head of a change to each of `nodes`, and waits until they have admitted it.
     pub(super) async fn linger(
         &self,
         pass: Pass,
         nodes: RangeInclusive<NodeId>,
     ) -> Result<Lingering, Violation> {
-        let (token, tls) = self.credentials(pass);
-        let header = token
-            .map(|it| format!("authorization: Bearer {}\r\n", it.expose()))
-            .unwrap_or_default();
+        let (header, tls) = self.header_and_tls(pass);
         let ((admit, admitted), (release, released), (answer, answers)) =
             (oneshot::channel(), oneshot::channel(), oneshot::channel());
         drop(self.cluster.world().start("slow-visitor", move |env| async move {

@@ -70,7 +70,9 @@ pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
     for number in 0..2 {
         revoke_token(&mut run, &visitor, &format!("token-{number}")).await?;
     }
-    revoke_during_wait(&mut run, &visitor).await?;
+    let (name, secret) = visitor.create_token("waiting").await?;
+    let revoking = revoke_during_wait(&mut run, &visitor, &name, secret.clone());
+    visitor.watch_until(Pass::Token(secret), revoking).await?;
     let former = keys.client(0, AccessRole::Admin, true);
     rotate(&mut run, &keys).await?;
     let revoked = keys.client(1, AccessRole::Write, true);
@@ -156,8 +158,12 @@ async fn revoke_token(run: &mut Run, visitor: &Visitor, name: &str) -> Result<()
 }
 
 /// A follower is cut off, and gets a whole request. It returns after the revocation.
-async fn revoke_during_wait(run: &mut Run, visitor: &Visitor) -> Result<(), Violation> {
-    let (name, secret) = visitor.create_token("waiting").await?;
+async fn revoke_during_wait(
+    run: &mut Run,
+    visitor: &Visitor,
+    name: &str,
+    secret: Secret,
+) -> Result<(), Violation> {
     let leader = run.cluster.wait_for_leader().await?;
     let id = leader % run.cluster.size() + 1;
     let slow = visitor.linger(Pass::Token(secret), id..=id).await?;
@@ -165,7 +171,7 @@ async fn revoke_during_wait(run: &mut Run, visitor: &Visitor) -> Result<(), Viol
     // Until the follower notices the silence, it would send the change into the broken link.
     run.pause(1_000..2_000).await;
     let revoking = async {
-        let revoked = visitor.revoke_token(&name).await;
+        let revoked = visitor.revoke_token(name).await;
         run.cluster.world().net().heal();
         revoked
     };

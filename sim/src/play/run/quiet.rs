@@ -15,7 +15,7 @@
 //!    so that no majority is left. The remaining nodes refuse writes and linearizable reads within
 //!    the deadline. They know no leader, so they cannot have forwarded the write. They must
 //!    therefore answer that nothing was changed (503), not that the outcome is unknown (504). They
-//!    still answer stale reads.
+//!    still answer stale reads, and end their streams, so that the clients go elsewhere.
 //! 5. **Slow disks.** In one run of three, syncs take up to 500 ms, and the leader dies. A successor
 //!    commits an entry within 10 s: see `slow_disks`.
 //! 6. **Members.** An operator follows one procedure of the manual: see `drills`.
@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hyper::StatusCode;
+use madsim::task::JoinHandle;
 use rand::RngExt;
 use yakt::env::rt;
 use yakt::internal::node::CLOCK_LEAD_MAX;
@@ -92,6 +93,10 @@ const BACK_TIMEOUTS: u32 = 4;
 /// Time after the loss of a majority, in election timeouts. By then, the remaining nodes know no
 /// leader.
 const LOST_MAJORITY_TIMEOUTS: u32 = 8;
+
+/// Longest life of a stream whose node loses its majority. The node notices that with a read, which it
+/// begins every 3 s.
+const STREAM_LIMIT: Duration = Duration::from_secs(10);
 
 /// A request, its answer, and the times of both.
 #[derive(Debug)]
@@ -306,6 +311,26 @@ impl Run {
         self.cluster.settle(self.cluster.size()).await
     }
 
+    /// Opens the service's stream at `nodes`, which are about to lose their majority. The task fails
+    /// if a stream does not end in time.
+    async fn open_streams(&self, nodes: &[NodeId]) -> Option<JoinHandle<Result<(), Violation>>> {
+        let (request, nodes) = (self.cluster.service().stream()?, nodes.to_vec());
+        let reading = self.cluster.world().start("streams", move |env| async move {
+            let read = async |node: &NodeId| {
+                let mut client = Client::new(env.clone()).with_patience(STREAM_LIMIT);
+                let what = format!("without a majority: a stream of node {node} stays open");
+                client
+                    .send(&http(*node), &request)
+                    .await
+                    .map(drop)
+                    .or(Err(Violation::liveness(what)))
+            };
+            join_all(nodes.iter().map(read).collect::<Vec<_>>()).await.into_iter().collect()
+        });
+        rt::sleep::<SimEnv>(ANSWER_SLACK).await;
+        Some(reading)
+    }
+
     /// Checks that a minority refuses writes and linearizable reads, and answers stale reads.
     pub async fn check_lost_majority(&mut self) -> Result<(), Violation> {
         let leader = self.cluster.wait_for_leader().await?;
@@ -317,6 +342,7 @@ impl Run {
         terminated.extend(followers.map(|step| (leader + step - 1) % size + 1));
         let left: Vec<_> = (1..=size).filter(|node| !terminated.contains(node)).collect();
         let by_power = self.one_in(2);
+        let streams = self.open_streams(&left).await;
         for id in &terminated {
             if by_power {
                 self.cluster.crash(*id, CrashMode::LoseUnsynced);
@@ -337,6 +363,9 @@ impl Run {
         let (requests, expected): (Vec<_>, Vec<_>) = left.iter().flat_map(requests).unzip();
         for (asked, expected) in self.ask(requests).await.iter().zip(expected) {
             asked.check_answer("without a majority", expected)?;
+        }
+        if let Some(streams) = streams {
+            streams.await.unwrap_or(Ok(()))?;
         }
         self.cluster.watch().coverage().fire(Site::Darkness);
         for id in terminated {
