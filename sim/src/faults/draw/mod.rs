@@ -11,6 +11,7 @@ use yakt::node::NodeId;
 
 use self::fault::ClusterInfo;
 pub(crate) use self::upgrade::{UPGRADE, draw_upgrade, is_upgrade, vary_upgrade};
+pub(crate) use self::windows::strike_at;
 use super::{Cut, Fault, Planned, Schedule, Settings, Target};
 use crate::load::{Clients, Demand};
 use crate::record::steps::StepKind;

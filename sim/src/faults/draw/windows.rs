@@ -5,7 +5,7 @@
 
 use rand::RngExt;
 
-use super::{FINALE_CALM_MILLIS, Family, fault, sequences};
+use super::{FINALE_CALM_MILLIS, FINALE_MILLIS, Family, fault, sequences};
 use crate::faults::{Cut, Fault, Planned, Schedule, Settings, Target};
 use crate::world::rng::{SeededRng, spread};
 
@@ -19,11 +19,9 @@ const AT_SITE_MAX: u32 = 5;
 /// firewall does that if it drops one of the connections between two nodes.
 const NO_PROOF: &str = "on demand: a leader gets no proof";
 
-/// The faults that `schedule` gets in addition. They leave the time before its finale calm.
+/// The faults that `schedule` gets in addition.
 pub(super) fn draw(families: &[Family], schedule: &Schedule) -> Vec<Planned> {
-    let (rng, whole) = &mut schedule.planner(0x51de_0b5e);
-    let finale = schedule.faults.last().filter(|it| it.fault.needs_calm());
-    let end = finale.map_or(*whole, |it| it.at.saturating_sub(FINALE_CALM_MILLIS)).max(1);
+    let ((rng, _), end) = (&mut schedule.planner(0x51de_0b5e), end_of_faults(schedule));
     let mut faults = Vec::new();
     for _ in 0..u32::from(rng.random_ratio(1, EVERY)) * rng.random_range(1..=AT_SITE_MAX) {
         let (at, (family, fault)) = (rng.random_range(0..end), draw_strike(rng));
@@ -36,6 +34,25 @@ pub(super) fn draw(families: &[Family], schedule: &Schedule) -> Vec<Planned> {
         faults.extend(families.contains(&family).then_some(Planned { at, fault }));
     }
     faults
+}
+
+/// Adds a fault that waits for the site `name`, at which the leader is about to decide. Often, it only
+/// lets the leader's next read fail.
+pub(crate) fn strike_at(schedule: &mut Schedule, name: &str) {
+    let (rng, _) = &mut schedule.planner(0x51de_0b5f);
+    let (_, fault) = if rng.random() { no_proof(rng) } else { draw_strike(rng) };
+    let end = end_of_faults(schedule);
+    let (at, site) = (rng.random_range(0..end.div_ceil(2)), Some(name.to_owned()));
+    let fault = Fault::AtSite { site, within: end - at, fault: Box::new(fault) };
+    schedule.faults.push(Planned { at, fault });
+}
+
+/// The time before a finale must stay calm.
+fn end_of_faults(schedule: &Schedule) -> u64 {
+    let whole = schedule.settings.duration_millis;
+    let is_finale = |it: &&Planned| it.at + FINALE_MILLIS == whole && it.fault.needs_calm();
+    let finale = schedule.faults.iter().find(is_finale);
+    finale.map_or(whole, |it| it.at.saturating_sub(FINALE_CALM_MILLIS)).max(1)
 }
 
 /// A fault that takes effect immediately, mostly on the node that a rare event has chosen.

@@ -6,6 +6,9 @@ use yakt::internal::raft::{LogEntry, Payload};
 /// The variants that only wrap a command.
 const WRAPPERS: [&str; 3] = ["Plain", "Kafka", "Trusted"];
 
+/// The variants that contain another enum of commands.
+const GROUPS: [&str; 2] = ["Job", "Heal"];
+
 /// Puts the command of `entry` and its idempotency key after the rule with which `what` begins.
 pub(super) fn with_command(what: &str, entry: &LogEntry) -> String {
     let Payload::Normal(proposal) = &entry.payload else { return what.to_owned() };
@@ -24,11 +27,13 @@ pub(super) fn with_command(what: &str, entry: &LogEntry) -> String {
 
 /// The nested variants with which the `Debug` text of a command begins.
 fn name_in(debug: &str) -> String {
-    let head =
-        debug.split(|it: char| !it.is_alphanumeric() && it != '(').next().unwrap_or_default();
-    let is_name = |it: &&str| it.starts_with(char::is_uppercase) && !WRAPPERS.contains(it);
-    let mut names: Vec<_> = head.split('(').filter(is_name).collect();
-    names.dedup();
+    let mut names = Vec::new();
+    for name in debug.split(['(', ')', ' ']).skip_while(|it| WRAPPERS.contains(it)) {
+        names.push(name);
+        if !GROUPS.contains(&name) {
+            break;
+        }
+    }
     names.join("::")
 }
 
@@ -40,6 +45,6 @@ mod tests {
     fn a_command_is_named_by_its_variants() {
         assert_eq!(name_in("Plain(CreateTopic(CreateTopic { name: \"a\" }))"), "CreateTopic");
         assert_eq!(name_in("Kafka(Job(Heal(Start { scope: Racks })))"), "Job::Heal::Start");
-        assert_eq!(name_in("Kafka(Retire(4))"), "Retire");
+        assert_eq!(name_in("Kafka(NoteBroker(Incarnation { id: 4 }, Ahead))"), "NoteBroker");
     }
 }

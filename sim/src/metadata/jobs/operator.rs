@@ -14,9 +14,11 @@ use super::Brokers;
 use super::requests::{Draw, Kind};
 use crate::cluster::service::Pinned;
 use crate::faults::Schedule;
+use crate::faults::draw::strike_at;
 use crate::load::Session;
 use crate::load::client::Client;
 use crate::load::operation::Operation;
+use crate::metadata::model::jobs::Promises;
 use crate::metadata::retries::Sent;
 use crate::record::hosts::http;
 use crate::world::env::SimEnv;
@@ -61,6 +63,7 @@ enum Action {
 pub(in crate::metadata) fn extend(schedule: &mut Schedule) {
     if !schedule.seed.is_multiple_of(2) {
         add_clients(schedule, 0x10b5_0000_0000_0000, KINDS, (200, 1_200));
+        strike_at(schedule, Promises::START);
     }
 }
 

@@ -59,8 +59,12 @@ fn ensure(holds: bool, broken: &str) -> Checked {
 }
 
 impl Promises {
+    /// The event after which the leader plans.
+    pub(crate) const START: &str = "a job starts";
+
     /// The rare events that a sweep must reach.
-    pub(crate) const EVENTS: [&str; 7] = [
+    pub(crate) const EVENTS: [&str; 8] = [
+        Self::START,
         "a job's move is held for the minimum ISR",
         "a job gives up a target",
         "a cancel undoes a job's move",
@@ -231,6 +235,7 @@ impl Promises {
         });
         let written = || &throttles(after) - &throttles(before);
         let happened = [
+            matches!(change, Some(JobChange::Start { .. })),
             is_held,
             is_turned && matches!(change, Some(JobChange::Advance { .. })),
             is_turned && matches!(change, Some(JobChange::Alter { .. })),
