@@ -10,7 +10,7 @@ use std::fmt::{self, Display};
 use serde::ser::{self, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::plain;
+use super::mode::{self, Mode};
 
 /// The name of the standard library's hash maps and sets, as serde passes them.
 const HASHED: &str = "&std::collections::hash";
@@ -95,7 +95,8 @@ impl Walk {
     }
 
     fn through<T: Serialize + ?Sized>(mut self, value: &T) -> Step<Self> {
-        plain::plainly(|| value.serialize(&mut self))?;
+        let mode = if self.is_search { Mode::Search } else { Mode::Plain };
+        mode.during(|| value.serialize(&mut self))?;
         Ok(self)
     }
 
@@ -262,7 +263,7 @@ impl<'a> Serializer for &'a mut Walk {
         name: &'static str,
         value: &T,
     ) -> Step {
-        if name != plain::NAME {
+        if name != mode::NAME {
             return value.serialize(self);
         }
         if self.is_search {

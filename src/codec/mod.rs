@@ -29,9 +29,10 @@ use serde::de::DeserializeOwned;
 pub(crate) mod described;
 pub(crate) mod fingerprint;
 mod input;
-mod plain;
+pub(crate) mod mode;
 pub(crate) mod round_trip;
 mod stream;
+pub(crate) mod tagged;
 mod version;
 
 pub(crate) use stream::Encoded;

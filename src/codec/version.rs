@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// | 4 | 0.2.0 | |
 /// | 5 | 0.3.0 | versions of the machine, the permanent id, and tokens |
 /// | 6 | 0.5.0 | fingerprints of results, skipped entries, and the callers of commands |
-/// | 7 | 0.6.0 | enforced checks, suspended tokens, backups that remember their security, and evidence |
+/// | 7 | 0.6.0 | enforced checks, suspended tokens, backups that remember their security, evidence, and the tagged form |
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "http", schema(
@@ -44,6 +44,9 @@ impl Version {
 
     /// The first format with evidence, and with comparisons on request.
     pub(crate) const FORMAT_EVIDENCE: u8 = 7;
+
+    /// The first format whose snapshots can have the tagged form of `SelfDescribing`.
+    pub(crate) const FORMAT_TAGGED: u8 = 7;
 
     /// The version with these two numbers.
     pub const fn new(format: u8, machine: u32) -> Self {

@@ -19,7 +19,8 @@ use super::evidence::EvidenceChange;
 use super::since::in_form;
 use super::tokens::TokenChange;
 use super::{Applicant, Extension, Machine, Proposal, Version, Versions, predecessor};
-use crate::codec::described::{Described, Describing};
+use crate::codec::described::{BEYOND, Described, Describing};
+use crate::codec::mode::tagging_if;
 use crate::codec::round_trip::{self, Verified, name_of};
 use crate::codec::{self, DecodeError, Parts};
 use crate::env::catch_bug;
@@ -239,7 +240,8 @@ pub(crate) fn encode_extension<M: Machine>(
     extension: &(impl Extension<M> + Serialize),
     active: u32,
 ) -> Result<Bytes, Unfit> {
-    let (plain, form) = in_form(active, || round_trip::write_whole(extension));
+    let (plain, form) =
+        in_form(active, || tagging_if(false, || round_trip::write_whole(extension)));
     let plain = plain.map_err(|cause| {
         Unfit::Unreadable(format!("the extension cannot be read back: {cause}"))
     })?;
@@ -277,15 +279,16 @@ pub(super) fn verify<M: Machine, T: Serialize + DeserializeOwned>(
     active: u32,
     oldest: u32,
 ) -> (Result<Verified, String>, Option<u32>) {
-    let (verified, form) = in_form(active, || {
+    let attempt = || {
         if M::SELF_DESCRIBING {
             round_trip::verify(&Describing(value), &round_trip::read::<Described<T>>)
         } else {
             round_trip::verify(value, &round_trip::read::<T>)
         }
-    });
-    let cure = if M::SELF_DESCRIBING {
-        "Use a type that JSON can hold"
+    };
+    let (verified, form) = tagging_if(false, || in_form(active, attempt));
+    let cure = if M::SELF_DESCRIBING || verified.as_ref().is_err_and(|it| it.starts_with(BEYOND)) {
+        "Use a value that JSON can hold"
     } else {
         "Remove the cause, or set `Machine::SELF_DESCRIBING`"
     };

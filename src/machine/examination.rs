@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::since::in_form;
-use super::{Machine, Replicated};
+use super::{Machine, Replicated, Version};
+use crate::codec::described::BEYOND;
 use crate::codec::fingerprint::{Walk, mix};
 use crate::codec::round_trip::{self, Verified, name_of};
 use crate::codec::{DecodeError, Encoded, Parts, encoded_len};
@@ -22,6 +23,9 @@ const KEPT_BYTES_MAX: usize = 64 << 20;
 const HASH_ORDER: &str = "the state contains a `HashMap` or a `HashSet`; `apply` must not depend on \
     its order, which differs between nodes";
 
+const ADD_ATTRIBUTE: &str = "Remove the cause, or mark the field with \
+    `#[serde(with = \"yakt::machine::SelfDescribing\")]`";
+
 const SET_EARLY: &str = "a `Since` field of the state has a value before its version is active; a \
     snapshot loses that value, so the nodes may differ after the upgrade";
 
@@ -37,11 +41,8 @@ pub(crate) struct StateFingerprint {
 /// The reason why a state cannot be stored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum StateFlaw {
-    #[error(
-        "the state `{name}` cannot be read back: {cause}. Remove the cause, or mark the field with \
-         `#[serde(with = \"yakt::machine::SelfDescribing\")]`"
-    )]
-    Encoding { name: String, cause: String },
+    #[error("the state `{name}` cannot be read back: {cause}. {cure}")]
+    Encoding { name: String, cause: String, cure: &'static str },
     #[error(
         "`Clone` of the state `{name}` {cause}. It must copy every field, and share nothing that \
          `apply` changes"
@@ -124,8 +125,16 @@ impl<M: Machine> Replicated<M> {
 
     /// Runs `work` in the form of the active version.
     fn encoding<T>(&self, work: impl FnOnce() -> Result<T, String>) -> Result<T, StateFlaw> {
-        let done = catch_bug(|| in_form(self.active_version().machine, work).0).flatten();
-        done.map_err(|cause| StateFlaw::Encoding { name: name_of::<M>(), cause })
+        let done = catch_bug(|| self.in_own_form(work)).flatten();
+        done.map_err(|cause| {
+            let is_old = self.active_version().format < Version::FORMAT_TAGGED;
+            let cure = match (cause.starts_with(BEYOND), is_old) {
+                (false, _) => ADD_ATTRIBUTE,
+                (true, true) => "Run `upgrade`, because format 7 holds more values than JSON",
+                (true, false) => "Remove the value with a command, or correct its type",
+            };
+            StateFlaw::Encoding { name: name_of::<M>(), cause, cure }
+        })
     }
 
     /// Whether snapshots of this state are written without being read back.

@@ -323,13 +323,18 @@ impl<M: Machine> Replicated<M> {
 
     /// The whole state as bytes. Equal states have equal bytes on every node.
     pub fn encode(&self) -> Vec<u8> {
-        let Version { format, machine, .. } = self.active_version();
-        in_form(machine, || codec::encode_as(format, &self.written())).0
+        self.in_own_form(|| codec::encode_as(self.active_version().format, &self.written()))
     }
 
     /// The length of [`encode`](Self::encode). 0 if that would fail.
     pub(super) fn encoded_len(&self) -> u64 {
-        in_form(self.active_version().machine, || codec::encoded_len(&self.written())).0 as u64
+        self.in_own_form(|| codec::encoded_len(&self.written())) as u64
+    }
+
+    /// Runs `work`, which encodes this state, in the form of the active version.
+    pub(super) fn in_own_form<T>(&self, work: impl FnOnce() -> T) -> T {
+        let Version { format, machine, .. } = self.active_version();
+        codec::mode::tagging_if(format >= Version::FORMAT_TAGGED, || in_form(machine, work).0)
     }
 
     /// Passes the bytes of [`encode`](Self::encode) to `take`, in pieces of `piece_bytes` bytes.
@@ -342,9 +347,8 @@ impl<M: Machine> Replicated<M> {
         piece_bytes: usize,
         take: impl FnMut(&[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
-        let Version { format, machine, .. } = self.active_version();
-        in_form(machine, || codec::encode_in_pieces_as(format, &self.written(), piece_bytes, take))
-            .0
+        let format = self.active_version().format;
+        self.in_own_form(|| codec::encode_in_pieces_as(format, &self.written(), piece_bytes, take))
     }
 
     /// The state that [`encode`](Self::encode) wrote.

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::codec::mode::Mode;
+
 /// The latest clock reading that moves cluster time, in microseconds: about the year 2106.
 ///
 /// Only a broken clock shows a later time. Its reading is ignored and reported, because cluster
@@ -92,9 +94,14 @@ impl fmt::Display for Timestamp {
     }
 }
 
+/// Whether the value is stored. A float would round a time in the far future.
+fn is_exact() -> bool {
+    Mode::current() == Mode::Tagged
+}
+
 impl Serialize for Timestamp {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if serializer.is_human_readable() {
+        if serializer.is_human_readable() && !is_exact() {
             serializer.serialize_f64(self.seconds_f64())
         } else {
             serializer.serialize_u64(self.0)
@@ -104,7 +111,7 @@ impl Serialize for Timestamp {
 
 impl<'de> Deserialize<'de> for Timestamp {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        if deserializer.is_human_readable() {
+        if deserializer.is_human_readable() && !is_exact() {
             Self::from_seconds_f64(f64::deserialize(deserializer)?)
                 .ok_or_else(|| serde::de::Error::custom("a timestamp must be a finite number"))
         } else {

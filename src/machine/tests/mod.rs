@@ -5,6 +5,7 @@ use serde::Deserialize;
 use super::*;
 use crate::codec;
 
+mod described;
 mod mistakes;
 mod versions;
 
