@@ -21,7 +21,9 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::access::Principal;
 use super::body::{parse_and_warn, read_json};
 use super::code::Code;
+use super::fields::{Reading, names_of};
 use super::problem::Problem;
+use super::warning::warn_of_ignored;
 use crate::env::Env;
 use crate::machine::{IDEMPOTENCY_KEY_BYTES_MAX, IdempotencyKey, Machine};
 use crate::node::Node;
@@ -32,8 +34,7 @@ pub(crate) const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// In a retry: the seconds since the first attempt that may have had an effect.
 pub(crate) const RETRY_AGE: &str = "yakt-retry-age";
 
-/// A request whose body is a JSON object, and its idempotency key. The router's state must be the
-/// node.
+/// A request whose body is JSON, and its idempotency key. The router's state must be the node.
 ///
 /// ```
 /// # use axum::{Json, extract::State};
@@ -89,7 +90,14 @@ impl<E: Env, M: Machine, T: DeserializeOwned> FromRequest<Node<E, M>> for Keyed<
         let (parts, body) = request.into_parts();
         let body = read_json::<E>(&parts.headers, body).await?;
         let idempotency = key_of(&parts, &body)?;
-        Ok(Self { request: parse_and_warn(&body, &parts.extensions)?, idempotency })
+        if body.is_object() || !names_of::<T>().is_empty() {
+            return Ok(Self { request: parse_and_warn(&body, &parts.extensions)?, idempotency });
+        }
+        // Only a struct is always an object. A variant without fields is a string.
+        let mut reading = Reading::default();
+        let request = reading.read(&body)?;
+        warn_of_ignored(&parts.extensions, reading.ignored());
+        Ok(Self { request, idempotency })
     }
 }
 
