@@ -129,6 +129,10 @@ pub mod transport;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub use self::cli::main_of_yakt;
+// `program!` needs these in every service, which has no `internal`.
+#[cfg(feature = "app")]
+#[doc(hidden)]
+pub use self::cli::traits::{Plain, Traits};
 #[cfg(feature = "app")]
 pub use self::cli::{Program, main};
 #[cfg(feature = "http")]

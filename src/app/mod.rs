@@ -44,7 +44,7 @@ mod trace;
 
 pub use self::effects::{EffectId, Effects, Outbox, run_effects};
 pub use self::events::{EventLog, EventPosition, Events, event_router};
-pub use self::openapi::openapi_router;
+pub use self::openapi::{describe_events, openapi_router};
 
 /// A machine that clients can ask, and that can act at a given time.
 ///
@@ -81,7 +81,14 @@ pub trait App: Machine {
     type Answer: Serialize + DeserializeOwned + Send + Sync + 'static;
 
     /// Answers `query`. The answer must depend only on the state and the query.
-    fn query(&self, query: &Self::Query) -> Self::Answer;
+    ///
+    /// A service that reads its callers may implement [`query_as`](Self::query_as) instead. Any
+    /// other service does not build without this method.
+    fn query(&self, query: &Self::Query) -> Self::Answer {
+        const { assert!(Self::CALLER_SINCE.is_some(), "implement `App::query`") };
+        let _ = query;
+        panic!("the service has no `App::query`; implement and call `query_as`")
+    }
 
     /// Answers the `query` of a client. To read `caller`, set [`Machine::CALLER_SINCE`]. Queries have
     /// no versions, so this is also called before that version is active.

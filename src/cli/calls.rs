@@ -21,7 +21,7 @@ use crate::remote::{ClientError, Remote};
 /// Largest input that is read. It is far above the largest request that a node accepts.
 const INPUT_BYTES_MAX: u64 = 64 << 20;
 
-const NO_EVENTS: &str = "the node has no route /events; its program must call `Program::events`";
+const NO_EVENTS: &str = "the node has no route /events; its program must use `yakt::program!`";
 
 #[derive(clap::Subcommand)]
 pub(super) enum Command {

@@ -52,6 +52,7 @@ mod signals;
 mod status;
 mod table;
 mod tokens;
+pub(crate) mod traits;
 mod up;
 
 #[cfg(feature = "cli")]

@@ -12,6 +12,7 @@ use axum::Router;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use futures_util::future::LocalBoxFuture;
 use utoipa::ToSchema;
+use utoipa::openapi::OpenApi;
 
 use super::command::{self, Commands, Parsed};
 use super::{Failure, Service, calls, handler, health, help, node, print, recovery, remote};
@@ -95,6 +96,9 @@ pub struct Program<A> {
     /// The settings of the handler of effects, as the flags of a nameless command.
     settings: Option<Command>,
     additions: Vec<Addition>,
+    has_events: bool,
+    /// Adds the type of the events to a description.
+    pub(super) describe: fn(OpenApi) -> OpenApi,
 }
 
 /// A [`node::Addition`] that also gets the flags of `node`. The type `Program<A>` is released
@@ -108,7 +112,17 @@ impl<A: App> Program<A> {
     /// A program with the general commands.
     pub fn new() -> Self {
         let (own, additions, settings) = (Vec::new(), Vec::new(), None);
-        Self { name: None, version: None, about: "A replicated service", own, settings, additions }
+        let (about, describe) = ("A replicated service", std::convert::identity);
+        Self {
+            name: None,
+            version: None,
+            about,
+            own,
+            settings,
+            additions,
+            has_events: false,
+            describe,
+        }
     }
 
     /// Sets the name in help and messages. The default is the name by which the program was started.
@@ -128,10 +142,11 @@ impl<A: App> Program<A> {
 
     /// Makes each node describe its API at `/openapi.json` and `/docs`, without asking for
     /// credentials. `own` gives the title and the version: see [`app::openapi_router`].
-    pub fn openapi(mut self, own: utoipa::openapi::OpenApi) -> Self
+    pub fn openapi(mut self, own: OpenApi) -> Self
     where
         A: App<Command: ToSchema, Output: ToSchema, Query: ToSchema, Answer: ToSchema>,
     {
+        let own = (self.describe)(own);
         self.additions
             .push(Box::new(|node, _| Ok(app::openapi_router(node.with_machine::<A>(), own))));
         self
@@ -202,11 +217,14 @@ impl<A: App> Program<A> {
     }
 
     /// Publishes the [`Events`] of `A`: nodes serve `GET /events`, and the command `events` prints
-    /// them.
+    /// them. [`program!`](crate::program!) calls this by itself.
     pub fn events(mut self) -> Self
     where
         A: Events,
     {
+        if std::mem::replace(&mut self.has_events, true) {
+            return self;
+        }
         self.additions.push(Box::new(|node, _| Ok(app::event_router(node.with_machine::<A>()))));
         self.commands(async |command, remote| {
             calls::events(command, remote).await.map_err(|it| it as Box<dyn Error>)

@@ -18,7 +18,7 @@ pub struct Ledger {
     pub reported: u64,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Payment {
     pub id: u64,
     pub from: u64,
@@ -26,7 +26,7 @@ pub struct Payment {
     pub amount: u64,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, utoipa::ToSchema)]
 pub enum Command {
     Open,
     Pay { from: u64, to: u64, amount: u64, delay_seconds: u64 },
@@ -90,12 +90,8 @@ impl yakt::App for Ledger {
     type Query = u64;
     type Answer = Option<u64>;
 
-    fn query(&self, account: &u64) -> Option<u64> {
-        Some(self.accounts.get(account)?.1)
-    }
-
     fn query_as(&self, caller: &CallerId<Self>, account: &u64) -> Option<u64> {
-        self.query(account).filter(|_| self.owns(caller, *account))
+        Some(self.accounts.get(account)?.1).filter(|_| self.owns(caller, *account))
     }
 
     fn due(&self) -> Option<(Timestamp, Command)> {

@@ -28,7 +28,7 @@ pub use self::log::{EventLog, EventPosition};
 ///
 /// [`apply`](crate::machine::Machine::apply) adds them to the [`EventLog`] in the state. Clients
 /// stream them with `GET /events` or [`Remote::events`](crate::Remote::events), and get each one
-/// once, in order. `yakt::Program::events` adds the route. `docs/service/events.md` is the manual.
+/// once, in order. `yakt::program!` adds the route. `docs/service/events.md` is the manual.
 ///
 /// ```
 /// use yakt::app::{EventLog, Events};

@@ -51,10 +51,13 @@ pub(super) enum Content {
     Output,
     Query,
     Answer,
+    Event,
     /// Any JSON object.
     Object,
     /// Text with this media type.
     Text(&'static str),
+    /// Server-Sent Events, whose `data` has this content.
+    Stream(&'static Self),
 }
 
 /// The rules for all routes.
@@ -90,6 +93,8 @@ const CHANGE: &[Code] = &[
 
 /// The codes of `/events` that are not [built in](Code::BUILT_IN).
 pub(super) const GAPS: &[Code] = &[TOO_OLD, OTHER_HISTORY];
+
+const STREAM: &str = "A stream of Server-Sent Events. `x-data-schema` describes their `data`.";
 
 const POSITION: &str = r#"{"type": "string", "pattern": "^[0-9]+-[0-9]+$"}"#;
 
@@ -165,7 +170,7 @@ pub(super) const CALLS: &[Call] = &[
         need: None,
         parameters: &[],
         body: Some(Content::Query),
-        answer: (Content::Text("text/event-stream"), "A stream of Server-Sent Events."),
+        answer: (Content::Stream(&Content::Answer), STREAM),
         errors: &[&BODY, SIGN_IN, STATE],
     },
     Call {
@@ -194,7 +199,7 @@ pub(super) const CALLS: &[Call] = &[
             },
         ],
         body: None,
-        answer: (Content::Text("text/event-stream"), "A stream of Server-Sent Events."),
+        answer: (Content::Stream(&Content::Event), STREAM),
         errors: &[SIGN_IN, STATE, &[Code::MALFORMED_HEAD], GAPS],
     },
     Call {

@@ -16,8 +16,8 @@ use utoipa::openapi::OpenApi;
 
 use self::calls::{CALLS, Call, Content, DOCUMENT, GAPS, PAGE, RULES, SERVICE};
 use self::schemas::Schemas;
-use super::App;
 use super::protocol::EVENTS;
+use super::{App, Events};
 use crate::access::Need;
 use crate::env::Env;
 use crate::http::access::{declarations, declare_built_in};
@@ -26,7 +26,11 @@ use crate::http::{Code, cluster_description, docs, protect_library, with_method_
 use crate::node::Node;
 
 mod calls;
+mod portable;
 mod schemas;
+
+/// The extension in which [`describe_events`] leaves the type of the events, and its parts.
+const EVENT: &str = "x-yakt-event";
 
 /// The routes `/openapi.json` and `/docs`, which describe the API of `A` and of its cluster. They
 /// are open to callers without credentials. `Program::openapi` adds them to a service's program.
@@ -59,7 +63,7 @@ where
     // The service may declare further roles before the first request.
     let described = node.erased();
     let text = Arc::new(LazyLock::new(move || {
-        format!("{:#}", document(own, &Types::of::<A>(), &declarations(&described)))
+        format!("{:#}", document(own, Types::of::<A>(), &declarations(&described)))
     }));
     let document = move |request: Request| {
         std::future::ready(docs::document(String::clone(&text).into(), request.extensions()))
@@ -68,13 +72,29 @@ where
     protect_library(node, with_method_fallback(router))
 }
 
+/// Adds the type of the events of `A` to `own`, for [`openapi_router`]. Only a program with its own
+/// `main` needs this.
+pub fn describe_events<A: Events<Event: ToSchema>>(own: OpenApi) -> OpenApi {
+    with_event::<A::Event>(own)
+}
+
+fn with_event<T: ToSchema>(mut own: OpenApi) -> OpenApi {
+    let mut named = Schemas::new();
+    let event = json!({ "schema": schemas::of::<T>(&mut named), "named": named });
+    own.extensions.get_or_insert_default().insert(EVENT.to_owned(), event);
+    own
+}
+
 /// The schemas of a service.
+#[derive(Default)]
 struct Types {
     command: Value,
     output: Value,
     query: Value,
     answer: Value,
-    /// The schemas to which these four refer.
+    /// `null` if it is unknown.
+    event: Value,
+    /// The schemas to which these refer.
     named: Schemas,
 }
 
@@ -87,21 +107,57 @@ impl Types {
             output: schemas::of::<A::Output>(&mut named),
             query: schemas::of::<A::Query>(&mut named),
             answer: schemas::of::<A::Answer>(&mut named),
+            event: Value::Null,
             named,
+        }
+    }
+
+    /// Takes the schemas out of the service's `document`, and makes all of them portable.
+    #[inline]
+    fn absorb(&mut self, document: &mut Value) {
+        let mut event =
+            document.as_object_mut().and_then(|it| it.remove(EVENT)).unwrap_or_default();
+        self.event = event["schema"].take();
+        let own = document.pointer_mut("/components/schemas");
+        for more in [event.get_mut("named"), own].into_iter().flatten() {
+            self.named.extend(more.as_object_mut().map(std::mem::take).unwrap_or_default());
+        }
+        let Self { command, output, query, answer, event, named } = self;
+        for (name, mut schema) in named.clone() {
+            portable::rewrite(&mut schema, &name, named);
+            named.insert(name, schema);
+        }
+        let names = ["Command", "Output", "Query", "Answer", "Event"];
+        for (schema, name) in [command, output, query, answer, event].into_iter().zip(names) {
+            portable::rewrite(schema, name, named);
+        }
+    }
+
+    #[inline]
+    fn schema(&self, content: Content) -> Value {
+        match content {
+            Content::Command => self.command.clone(),
+            Content::Output => self.output.clone(),
+            Content::Query => self.query.clone(),
+            Content::Answer => self.answer.clone(),
+            Content::Event if self.event.is_null() => json!({}),
+            Content::Event => self.event.clone(),
+            Content::Object => json!({ "type": "object" }),
+            Content::Text(_) | Content::Stream(_) => json!({ "type": "string" }),
         }
     }
 
     #[inline]
     fn content(&self, content: Content) -> Value {
-        let schema = match content {
-            Content::Command => &self.command,
-            Content::Output => &self.output,
-            Content::Query => &self.query,
-            Content::Answer => &self.answer,
-            Content::Object => &json!({ "type": "object" }),
-            Content::Text(media) => return json!({ media: { "schema": { "type": "string" } } }),
-        };
-        json!({ "application/json": { "schema": schema } })
+        let schema = self.schema(content);
+        match content {
+            Content::Text(media) => json!({ media: { "schema": schema } }),
+            Content::Stream(data) => {
+                let stream = json!({ "schema": schema, "x-data-schema": self.schema(*data) });
+                json!({ "text/event-stream": stream })
+            }
+            _ => json!({ "application/json": { "schema": schema } }),
+        }
     }
 
     /// The part of the document about `call` that refers to the service's schemas.
@@ -119,7 +175,7 @@ impl Types {
 
 /// The whole description. `declared` has the roles of the node's routes.
 #[inline]
-fn document(mut own: OpenApi, types: &Types, declared: &[(Method, String, Need)]) -> Value {
+fn document(mut own: OpenApi, mut types: Types, declared: &[(Method, String, Need)]) -> Value {
     let roles = || declared.iter().map(|(method, path, need)| (method.clone(), &**path, *need));
     let mut library = cluster_description();
     add_roles(&mut library, roles());
@@ -146,6 +202,8 @@ fn document(mut own: OpenApi, types: &Types, declared: &[(Method, String, Need)]
     // Without a licence in `Cargo.toml`, utoipa makes one without a name, which is illegal.
     own.info.license.take_if(|licence| licence.name.is_empty());
     let mut document = json!(own);
+    portable::describe_responses(&mut document);
+    types.absorb(&mut document);
     for (call, _) in calls {
         fill(&mut document, types.bodies(call));
     }
@@ -259,13 +317,14 @@ mod tests {
             output: schemas::of::<()>(&mut named),
             query: schemas::of::<String>(&mut named),
             answer: schemas::of::<Option<Token>>(&mut named),
+            event: Value::Null,
             named,
         };
         let declared =
             [(Method::GET, "/tokens"), (Method::POST, "/propose"), (Method::POST, "/query")];
         document(
             Api::openapi(),
-            &types,
+            types,
             &declared.map(|(method, path)| (method, path.to_owned(), Need::Read)),
         )
     }
@@ -288,6 +347,49 @@ mod tests {
     }
 
     #[test]
+    fn a_response_without_a_description_gets_one() {
+        assert_eq!(
+            described()["paths"]["/tokens"]["get"]["responses"]["200"]["description"],
+            "OK."
+        );
+    }
+
+    #[test]
+    #[expect(dead_code, reason = "only the schemas are used")]
+    fn each_variant_has_a_name_and_a_tuple_has_a_length() {
+        #[derive(serde::Serialize, ToSchema)]
+        #[serde(rename_all = "kebab-case")]
+        enum Order {
+            CloseAll,
+            Pay { to: (u8, String) },
+            Give(OrderPay),
+        }
+        #[derive(serde::Serialize, ToSchema)]
+        #[serde(tag = "type")]
+        enum OrderPay {
+            Gift { amount: u8 },
+        }
+        let mut types = Types::default();
+        types.command = schemas::of::<Order>(&mut types.named);
+        let document = document(OpenApi::default(), types, &[]);
+        let named = &document["components"]["schemas"];
+        let choices = |name: &str| {
+            let all = named[name]["oneOf"].as_array().unwrap().iter();
+            all.map(|it| it["$ref"].as_str().unwrap().rsplit('/').next().unwrap())
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(choices("Order"), ["OrderCloseAll", "OrderPayVariant", "OrderGive"]);
+        assert_eq!(choices("OrderPay"), ["OrderPayGift"]);
+        let fields = &named["OrderPayVariant"]["properties"]["pay"]["$ref"];
+        assert_eq!(fields, "#/components/schemas/OrderPayFields");
+        let pair = &named["OrderPayFields"]["properties"]["to"];
+        assert!(
+            pair["items"].is_null() && pair["minItems"] == 2 && pair["maxItems"] == 2,
+            "{pair}"
+        );
+    }
+
+    #[test]
     fn only_the_calls_that_the_node_has_declared_are_described() {
         let paths = &described()["paths"];
         assert_eq!(paths["/propose"]["post"]["x-role"], "write");
@@ -298,14 +400,13 @@ mod tests {
     #[test]
     fn the_stream_of_events_is_described_with_its_refusals() {
         let declared = [(Method::GET, EVENTS.to_owned(), Need::Read)];
-        let types = Types {
-            named: Schemas::new(),
-            command: json!({}),
-            output: json!({}),
-            query: json!({}),
-            answer: json!({}),
-        };
-        let document = document(OpenApi::default(), &types, &declared);
+        let document =
+            document(with_event::<Token>(OpenApi::default()), Types::default(), &declared);
+        let stream = &document["paths"][EVENTS]["get"]["responses"]["200"]["content"];
+        let data = &stream["text/event-stream"]["x-data-schema"];
+        assert_eq!(data["$ref"], "#/components/schemas/Token");
+        assert_eq!(document["components"]["schemas"]["Token"]["required"], json!(["until"]));
+        assert!(document[EVENT].is_null());
         assert!(document["paths"][EVENTS]["get"]["responses"]["410"].is_object());
         let codes = &document["components"]["schemas"]["Problem"]["properties"]["code"]["enum"];
         assert!(codes.as_array().unwrap().contains(&json!("other_history")));

@@ -39,7 +39,7 @@ pub(super) fn make_room(library: &mut Value, own: &Schemas) {
 }
 
 #[inline]
-fn pointer(name: &str) -> String {
+pub(super) fn pointer(name: &str) -> String {
     format!("#/components/schemas/{name}")
 }
 
