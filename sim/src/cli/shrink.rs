@@ -19,6 +19,7 @@ use super::text::{self, rough};
 use super::{DEFAULT_SCENARIO, Done, Limits, UsageError, draw, file_stem, read_schedule};
 use crate::faults::Schedule;
 use crate::faults::shrink::{self, Trial};
+use crate::load::operation::{self, Operation};
 use crate::play::scenario::Sut;
 use crate::runner::{Build, Runner, Signature, Wants, Work};
 
@@ -68,11 +69,11 @@ impl Shrink {
             print_line(format_args!("{signature}\n  before: {}", Size::of(&schedule)))?;
         }
         let mut search = Search::new(&runner, signature.clone(), started, self.time, &schedule);
-        let smallest = shrink::shrink(&schedule, &mut search);
-        let runs = search.finish()?;
-
         let named = || format!("{}.min.json", file_stem(&schedule.scenario, schedule.seed)).into();
         let out = self.out.unwrap_or_else(named);
+        let smallest = shrink::shrink(&pinned(&mut search, schedule.clone(), &out)?, &mut search);
+        let runs = search.finish()?;
+
         let stored = with_requests_if_alike(&runner, &smallest, &signature, &out)?;
         if stored.is_none() {
             print_error("warning: the file keeps seeds, because their requests alone do not fail");
@@ -152,15 +153,35 @@ pub(super) fn with_requests(
     schedule: &Schedule,
     out: &Path,
 ) -> io::Result<Schedule> {
+    rewritten(runner, schedule, out, operation::store)
+}
+
+/// Runs `schedule`, and lets `rewrite` change its clients by the trace, which is kept beside `out`.
+fn rewritten(
+    runner: &Runner,
+    schedule: &Schedule,
+    out: &Path,
+    rewrite: fn(&mut [Vec<Operation>], &str) -> serde_json::Result<()>,
+) -> io::Result<Schedule> {
     let (trace, mut stored) =
         (out.with_extension(format!("{}.trace", std::process::id())), schedule.clone());
     runner.run(&Work::Schedule(schedule), Wants { trace: Some(&trace), ..Wants::default() })?;
     // A run that crashes leaves no trace.
     if trace.exists() {
-        crate::load::operation::store(&mut stored.clients, &std::fs::read_to_string(&trace)?)?;
+        rewrite(&mut stored.clients, &std::fs::read_to_string(&trace)?)?;
         std::fs::remove_file(&trace)?;
     }
     Ok(stored)
+}
+
+/// `schedule` with the times that its operations have in its run, if it still fails like that.
+pub(crate) fn pinned(
+    search: &mut Search<'_>,
+    schedule: Schedule,
+    out: &Path,
+) -> io::Result<Schedule> {
+    let pinned = rewritten(search.runner, &schedule, out, operation::pin)?;
+    Ok(if pinned != schedule && search.fails(&pinned) { pinned } else { schedule })
 }
 
 /// Like [`with_requests`]. `None` if the result does not fail with `expected`.

@@ -29,6 +29,22 @@ pub(crate) fn store(clients: &mut [Vec<Operation>], trace: &str) -> serde_json::
     Ok(())
 }
 
+/// Begins a line of the trace with the time at which an operation was due: see [`pin`].
+pub(crate) const DUE: &str = "due ";
+
+/// Gives each operation the time at which it was due in the `trace` of its run. That run stays the
+/// same, but the removal of an operation no longer moves the later ones away from their faults.
+pub(crate) fn pin(clients: &mut [Vec<Operation>], trace: &str) -> serde_json::Result<()> {
+    for line in trace.lines().filter_map(|it| it.split_once(' ')?.1.strip_prefix(DUE)) {
+        let (client, number, micros): (usize, usize, u64) = serde_json::from_str(line)?;
+        // A service may start further clients.
+        if let Some(operation) = clients.get_mut(client - 1).and_then(|it| it.get_mut(number - 1)) {
+            operation.not_before = micros;
+        }
+    }
+    Ok(())
+}
+
 /// One step of a client's plan. Times are in microseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {

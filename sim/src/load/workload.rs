@@ -13,7 +13,7 @@ use yakt::node::NodeId;
 
 use super::Clients;
 use super::client::Client;
-use super::operation::{LEADER, Operation};
+use super::operation::{DUE, LEADER, Operation};
 use crate::cluster::Cluster;
 use crate::record::Violation;
 use crate::record::hosts::client_host;
@@ -62,10 +62,12 @@ impl Workload {
                 let client = client.stopped_by(Arc::clone(&stop));
                 let mut session = service.session(number, client, &cluster);
                 let begun = rt::now::<SimEnv>();
-                for operation in &plan {
+                for (place, operation) in (1..).zip(&plan) {
                     let not_before = begun + Duration::from_micros(operation.not_before);
                     let early = not_before.saturating_duration_since(rt::now::<SimEnv>());
                     let mut pause = early.max(Duration::from_micros(operation.pause));
+                    let due = (rt::now::<SimEnv>() + pause - begun).as_micros();
+                    cluster.world().trace().record(format_args!("{DUE}[{number},{place},{due}]"));
                     while !pause.is_zero() && !stop.load(Ordering::Relaxed) {
                         let slice = pause.min(PAUSE_SLICE);
                         rt::sleep::<SimEnv>(slice).await;
