@@ -8,11 +8,16 @@ pub mod app {
 }
 
 pub mod codec {
+    #[cfg(feature = "inspect")]
+    pub use crate::codec::tagged::shown;
     pub use crate::codec::{FORMAT_VERSION, decode_versioned, encode_versioned, encoded_len};
 }
 
 #[cfg(feature = "http")]
 pub mod http {
+    #[cfg(feature = "inspect")]
+    pub use crate::http::access::simulated::believe;
+
     pub const BODY_BYTES_MAX: usize = crate::http::BODY_BYTES_MAX;
 }
 

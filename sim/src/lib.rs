@@ -1,6 +1,6 @@
 //! Simulates YAKt nodes in a world in which one seed determines every event.
 //!
-//! [`check!`] runs a [`yakt::App`] under random faults, and [`Sim`] under those of your script.
+//! [`check!`] runs a [`yakt::App`] under random faults, and [`script!`] under those that you choose.
 //!
 //! To simulate any other service, implement [`Subject`] and call [`main`]. [`tests!`] makes `cargo
 //! test` run the scenarios. [`subject`] has an example.
@@ -94,7 +94,7 @@ pub use proptest;
 pub use self::{
     record::exchanges::Effect,
     record::request::{Answer, Request},
-    script::Sim,
+    script::{Attempt, Sim, SimSetup},
     subject::{Call, Previous, Subject},
     world::clock::HostClock,
     world::disk::{CrashMode, CrashReport, FaultKind, SimDisk, SimFile},

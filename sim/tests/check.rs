@@ -247,7 +247,7 @@ check!(
 );
 
 /// The first failure within the seeds of `simulation`.
-fn failure(simulation: Simulation) -> String {
+pub(crate) fn failure(simulation: Simulation) -> String {
     (1..=simulation.seeds).find_map(|seed| failure_of(simulation, seed)).expect("a seed fails")
 }
 
@@ -262,7 +262,7 @@ fn failure_of(Simulation { system, .. }: Simulation, seed: u64) -> Option<String
 }
 
 /// Asserts that `text` names `mistake` and `detail`, with this many steps.
-fn assert_names(text: &str, mistake: &str, detail: &str, steps: usize) {
+pub(crate) fn assert_names(text: &str, mistake: &str, detail: &str, steps: usize) {
     println!("{text}");
     assert!(text.lines().next().unwrap().contains(mistake) && text.contains(detail));
     assert_eq!(text.lines().filter(|line| line.contains(" s  ")).count(), steps);

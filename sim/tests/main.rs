@@ -27,6 +27,7 @@ mod rivals;
 mod runner;
 mod scripts;
 mod subject;
+mod tenants;
 mod time_limits;
 mod watches;
 mod workload;

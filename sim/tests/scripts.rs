@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use yakt::env::rt;
-use yakt_sim::{FaultKind, Request, Sim, SimEnv};
+use yakt_sim::{FaultKind, Request, Sim, SimEnv, script};
 
 use crate::locks::{Command, Locks, Output};
 
@@ -15,7 +15,7 @@ fn acquire(name: &str, seconds: u64) -> Command {
 
 #[test]
 fn a_lease_outlives_its_leader_and_then_expires() {
-    Sim::<Locks>::run(5, |sim| {
+    script!(Locks).run(5, |sim| {
         let door = "door".to_owned();
         sim.propose(&Command::Acquire { name: door.clone(), seconds: 300 }).unwrap();
 
@@ -36,7 +36,7 @@ fn a_lease_outlives_its_leader_and_then_expires() {
 
 #[test]
 fn a_waiting_client_learns_of_an_expiry() {
-    Sim::<Locks>::run(3, |sim| {
+    script!(Locks).run(3, |sim| {
         sim.propose(&Command::Acquire { name: "door".into(), seconds: 20 }).unwrap();
         let mut door = sim.remote().follow(&"door".into());
         assert!(sim.wait(door.next()).unwrap().is_some());
@@ -66,9 +66,10 @@ fn a_follower_leaves_an_isolated_node_within_eight_seconds() {
 #[test]
 fn the_examples_of_the_page_are_these_tests() {
     let blocks = crate::blocks::of(include_str!("../scripts.md"));
-    assert_eq!(blocks.len(), 2);
+    assert_eq!(blocks.len(), 3);
+    let tests = [include_str!("scripts.rs"), include_str!("../../tests/manual/payment_script.rs")];
     for block in blocks {
-        assert!(include_str!("scripts.rs").contains(&block.text), "{}", block.text);
+        assert!(tests.iter().any(|it| it.contains(&block.text)), "{}", block.text);
     }
 }
 

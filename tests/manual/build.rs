@@ -26,7 +26,7 @@ const DOCUMENTS: [(&str, &str); 9] = [
 const ADDITION: &str = "self.0 += number;";
 
 /// Pieces of `examples/ledger`, each with a variant that the variable `BUG` turns on.
-const LEDGER_BUGS: [(&str, &str, &str); 8] = [
+const LEDGER_BUGS: [(&str, &str, &str); 9] = [
     ("trusting", "return None", "return self.apply(now, command)"),
     (
         "lost",
@@ -50,6 +50,7 @@ const LEDGER_BUGS: [(&str, &str, &str); 8] = [
     ),
     ("forgetful", "self.last_id = self.last_id.max(now.micros());", ""),
     ("thief", "self.owns(by, from)", "true"),
+    ("nosy", "self.owns(caller, *account)", "true"),
     ("richer", "(by.name().to_owned(), 100)", "(by.name().to_owned(), 101)"),
 ];
 

@@ -474,6 +474,7 @@ fn the_simulation_finds_the_bugs_of_the_ledger() {
         ("late", "is broken as time passes"),
         ("forgetful", "is broken by a restore"),
         ("thief", "before.owns(caller, *from)"),
+        ("nosy", "balance.is_none() || ledger.owns"),
     ] {
         let (directory, mut test) =
             (Directory::new(scratch()), Command::new(std::env::current_exe().unwrap()));

@@ -19,6 +19,7 @@ mod links;
 mod mistakes;
 mod names;
 mod operations;
+mod payment_script;
 mod payment_service;
 mod payments;
 mod prefix;
@@ -148,6 +149,9 @@ fn three_servers_of_the_lower_level_grant_and_end_a_lease() {
         (acquire.ask(cluster.node(2).http).json()["Granted"]["token"].as_u64() > Some(1))
             .then_some(())
     });
+    let ask = |body| Request::post("/locks", &json!(body)).key(body).ask(cluster.node(2).http);
+    assert_eq!(ask("Expire").expect(200), "Done");
+    assert!(ask("Expir").expect(400)["detail"].to_string().contains("not one of Acquire"));
     assert!(cluster.terminate(3).success());
 }
 

@@ -1,6 +1,7 @@
 use std::sync::{Arc, LazyLock};
 
 use ledger::{Ledger, Payment};
+use utoipa::OpenApi;
 
 #[derive(clap::Args)]
 struct Settings {
@@ -15,8 +16,12 @@ async fn report(settings: Arc<Settings>, key: String, payment: Payment) -> reqwe
     request.send().await?.error_for_status().map(drop)
 }
 
+#[derive(OpenApi)]
+#[openapi(info(title = "Ledger"))]
+struct Api;
+
 fn main() -> std::process::ExitCode {
-    yakt::Program::<Ledger>::new().effects(report).events().run()
+    yakt::program!(Ledger).effects(report).openapi(Api::openapi()).run()
 }
 
 #[cfg(test)]
@@ -45,6 +50,10 @@ mod tests {
             Command::Pay { from, .. } => output.is_none() || before.owns(caller, *from),
             _ => true,
         },
+        // Only its owner sees the balance of an account.
+        answer_as = |ledger, caller, id, balance| balance.is_none() || ledger.owns(caller, *id),
+        // Only admins see all payments.
+        event_as = |_, caller, _payment| caller.role() == yakt::access::AccessRole::Admin,
         // Each payment is made on time, and is reported once.
         eventually = |ledger, now| ledger.planned.iter().all(|(time, _)| *time > now),
         eventually = |ledger, _| ledger.reported == ledger.events.position().number(),

@@ -9,11 +9,13 @@ use madsim::runtime::Runtime;
 use serde_json::Value;
 use yakt::machine::{Applied, DecodeError, Outcome, Proposal, Timestamp};
 
-use super::effects;
+use super::answers::QUERY;
+use super::callers::ANONYMOUS;
 use super::mistake::{Cause, Checked, guarded};
 use super::program::Program;
 use super::replica::{Shared, unreadable};
 use super::rules::Rules;
+use super::{difference, effects};
 use crate::check::linear::brief;
 
 /// The repetitions that reveal a random order. Two entries keep their order in every second one.
@@ -133,14 +135,17 @@ impl Examiner {
             if why.contains(SET_EARLY) { Cause::MissingSince } else { Cause::Invariant }
                 .shown_by(why)
         })?;
-        self.queries.iter().try_for_each(|query| state.survives(query))?;
+        self.queries.iter().try_for_each(|query| self.rules.check_answers(state, query))?;
         compare("`due`", state, rounds, &|state| {
             let timer = state.timer()?.map(|(at, command)| format!("{command} at {at}"));
             Ok((timer.unwrap_or_else(|| "nothing".to_owned()), Vec::new()))
         })?;
         compare("`query`", state, rounds, &|state| {
-            let caller = self.present.caller(0);
-            let line = |query| Ok(format!("{} for {query}\n", state.answer(caller, query)?));
+            let line = |query| {
+                let writer = Some(self.present.caller(0));
+                let caller = writer.filter(|it| self.present.allows(it, QUERY, query));
+                Ok(format!("{} for {query}\n", state.answer(caller.unwrap_or(ANONYMOUS), query)?))
+            };
             Ok((self.queries.iter().map(line).collect::<Checked<_>>()?, Vec::new()))
         })
     }
@@ -167,12 +172,11 @@ pub(super) fn apply(before: &States, proposal: &Proposal) -> Checked<(Stepped, A
     {
         compare_apply(&before.present, proposal, ROUNDS_THOROUGH)?;
         let (old, new) = (observe(previous, result)?, observe(&present, &applied)?);
-        let (old, new) = (old.0.replace('\n', ", "), new.0.replace('\n', ", "));
+        let [old, new] =
+            difference::of_texts(&old.0.replace('\n', ", "), &new.0.replace('\n', ", "));
         return since(format!(
-            "at version {}, the programs store different bytes\nprevious: {}\npresent:  {}",
+            "at version {}, the programs store different bytes\nprevious: {old}\npresent:  {new}",
             present.active_version().machine,
-            brief(old),
-            brief(new)
         ));
     }
     let (command, output) = (present.command(proposal)?, present.output(&applied)?);
@@ -236,7 +240,8 @@ fn compare(
 fn contrast(function: &str, (one, _): &Observed, condition: &str, (other, _): &Observed) -> String {
     match one.lines().zip(other.lines()).find(|(one, other)| one != other) {
         Some((one, other)) => {
-            format!("{function} gives {}\n{condition}, it gives {}", brief(one), brief(other))
+            let [one, other] = difference::of_texts(one, other);
+            format!("{function} gives {one}\n{condition}, it gives {other}")
         }
         None => format!("{function} gives {}\n{condition}, the stored bytes differ", brief(one)),
     }

@@ -9,18 +9,21 @@ use std::error::Error;
 use std::ffi::OsString;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
-use std::{env, fs, process};
+use std::{env, fs, io, process};
 
 use serde_json::json;
 
 use super::mistake::guarded;
 use super::system::{CHECK, CHECK_UPGRADE};
+use super::variants::{self, COMMANDS, OUTPUTS};
 use crate::check::linear::brief;
-use crate::cli::shrink::{Search, Size, with_requests_if_alike};
+use crate::cli::shrink::{Search, Size, pinned, with_requests_if_alike};
 use crate::cli::{self, file_stem};
 use crate::faults::Schedule;
 use crate::faults::shrink::{self, Trial};
+use crate::load::operation::Operation;
 use crate::play::scenario::Sut;
+use crate::record::coverage::Coverage;
 use crate::runner::groups::Case;
 use crate::runner::{Build, Failure, Kind, Piece, Plan, Runner, Seeds, Wants, Work, child};
 use crate::suite::{self, Suite};
@@ -32,7 +35,7 @@ const TEST: &str = "simulation";
 pub(super) const SEEDS: u64 = 20;
 
 /// The number of runs in the search for a smaller schedule.
-const SHRINK_RUNS: u64 = 60;
+const SHRINK_RUNS: u64 = 250;
 
 /// A failure lists the faults and operations of a schedule that has at most this many.
 const LISTED_MAX: usize = 20;
@@ -44,12 +47,26 @@ pub struct Simulation {
     pub system: Sut,
     /// The number of seeds, unless variables of the environment select them.
     pub seeds: u64,
+    /// The options about callers that the service could use, but does not.
+    pub(super) lacking: [Option<&'static str>; 2],
 }
 
 impl Simulation {
     /// Like [`test`](fn@test), with its own number of seeds.
     pub fn test(self, module: &str) -> Result<(), Box<dyn Error>> {
         run(self, module)
+    }
+
+    /// The cases that the runs of `coverage` have not tested.
+    pub fn notes(self, coverage: &Coverage) -> Vec<String> {
+        let never = [COMMANDS, OUTPUTS].into_iter().filter_map(|kind| {
+            let names = Some(variants::missing(coverage, kind)).filter(|it| !it.is_empty())?;
+            Some(format!("these {kind} never occurred: {}", names.join(", ")))
+        });
+        let unjudged = self.lacking.into_iter().flatten();
+        never
+            .chain(unjudged.map(|it| format!("no rule `{it}` says what a caller may see")))
+            .collect()
     }
 }
 
@@ -95,7 +112,8 @@ fn test_path(module: &str) -> Vec<&str> {
     module.split("::").skip(1).chain([TEST]).collect()
 }
 
-fn run(Simulation { system, seeds }: Simulation, module: &str) -> Result<(), Box<dyn Error>> {
+fn run(simulation: Simulation, module: &str) -> Result<(), Box<dyn Error>> {
+    let Simulation { system, seeds, .. } = simulation;
     if child(system).is_some() {
         // The runner has the outcome as a message.
         process::exit(0);
@@ -118,7 +136,9 @@ fn run(Simulation { system, seeds }: Simulation, module: &str) -> Result<(), Box
         return Err(describe(system, runner, *case, failure, (&name, &kept))?.into());
     }
     println!("{name}: {} runs", sweep.runs);
-    Ok(())
+    // The test harness hides the output of `println!` if a test passes.
+    let notes = simulation.notes(&sweep.coverage).into_iter().map(|it| format!("{name}: {it}\n"));
+    Ok(io::Write::write_all(&mut io::stderr(), notes.collect::<String>().as_bytes())?)
 }
 
 /// The folder `sim` in the target directory, which contains this program as `PROFILE/deps/NAME`.
@@ -156,11 +176,10 @@ fn describe(
     let Some(schedule) = schedule.filter(|_| is_repeatable) else {
         return Ok(format!("{}\n\n  again: {again}", headline(failure)));
     };
-    let smallest = shrink(runner, schedule, failure)?;
-
     let folder = folder().join(name);
     fs::create_dir_all(&folder)?;
     let file = folder.join(file_stem(scenario, seed)).with_extension("json");
+    let smallest = shrink(runner, schedule, failure, &file)?;
     // Values still mean the same after a change of the strategies, but seeds do not.
     let stored = with_requests_if_alike(runner, &smallest, &failure.signature(), &file)?;
     let smallest = stored.unwrap_or(smallest);
@@ -196,6 +215,7 @@ fn shrink(
     runner: &Runner,
     mut best: Schedule,
     failure: &Failure,
+    file: &Path,
 ) -> Result<Schedule, Box<dyn Error>> {
     let cuts: [fn(&mut Schedule); 7] = [
         |it| it.faults.clear(),
@@ -219,7 +239,7 @@ fn shrink(
             best = candidate;
         }
     }
-    let smallest = shrink::shrink(&best, &mut search);
+    let smallest = shrink::shrink(&pinned(&mut search, best, file)?, &mut search);
     search.finish()?;
     Ok(smallest)
 }
@@ -231,8 +251,16 @@ fn listing(schedule: &Schedule) -> String {
         faults.map(|it| format!("at {} ms: {}", it.at, json!(it.fault))).collect();
     lines.extend(schedule.upgrade.iter().flatten().map(|it| format!("upgrade: {}", json!(it))));
     for (client, operations) in (1..).zip(&schedule.clients) {
-        let requests = operations.iter().flat_map(|operation| &operation.request);
-        lines.extend(requests.map(|(action, value)| format!("c{client}: {action} {value}")));
+        for Operation { not_before, request, .. } in operations {
+            let time =
+                Some(not_before / 1_000).filter(|it| *it > 0).map(|it| format!("at {it} ms: "));
+            let parts = request.iter().map(|(name, value)| format!(" {name} {value}"));
+            lines.push(format!(
+                "{}c{client}:{}",
+                time.unwrap_or_default(),
+                parts.collect::<String>()
+            ));
+        }
     }
     if lines.len() > LISTED_MAX {
         lines = vec!["To shrink it further, replace `replay` with `shrink --file`.".to_owned()];

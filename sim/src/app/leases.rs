@@ -13,6 +13,7 @@ use yakt::machine::{Machine, Timestamp};
 use super::options::Check;
 use super::system::AppSystem;
 use crate::play::scenario::{Scenario, Sut};
+use crate::record::hosts::NODES;
 
 const NAMES: &str = "[a-c]";
 
@@ -21,7 +22,8 @@ static SYSTEM: LazyLock<Sut> = LazyLock::new(|| {
         (NAMES, 0..5_000_u64, prop::bool::weighted(0.2))
             .prop_map(|(name, millis, renews)| SecondCommand::Acquire { name, millis, renews })
     };
-    let system = Check::<Second>::default().previous::<First>().build(commands, || NAMES);
+    let system =
+        Check::<Second>::default().nodes(NODES).previous::<First>().build(commands, || NAMES);
     let scenarios = [
         ("app", "clients of an `App` with timers use `Remote`; some runs restore a backup"),
         ("app_upgrade", "like app, while the nodes change to a program with a new field"),

@@ -150,6 +150,19 @@ impl Mistake {
     pub(super) fn raise<T>(self) -> T {
         panic!("{self}")
     }
+
+    /// The message, which names the `command` that shows the mistake.
+    ///
+    /// Runs with one mistake must have one signature. That of a violation ends at its first colon,
+    /// and that of a panic at the end of its first line.
+    pub(super) fn at(&self, command: &str) -> String {
+        let separator = if self.cause.is_fatal() { "\n  " } else { " " };
+        self.to_string().replacen(
+            &format!("{}:", self.cause),
+            &format!("{}:{separator}at {command}", self.cause),
+            1,
+        )
+    }
 }
 
 /// The first line contains no values, so that runs with one mistake have one signature.

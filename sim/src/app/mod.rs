@@ -19,6 +19,8 @@
 //! | `callers`, `effects`, `events` | these parts of a service, and their rules |
 //! | `timers` | the rules for due commands |
 //! | `story` | the fewest commands that show a mistake |
+//! | `difference` | the parts in which two states differ |
+//! | `variants` | the variants of commands and outputs that never occur |
 //! | `examiner` | experiments with one step of the machine |
 //! | `program`, `replica`, `values` | the user's types, behind JSON; little other code is generic |
 //! | `mistake` | the names of the usual mistakes, and their remedies |
@@ -26,8 +28,9 @@
 mod answers;
 #[cfg(all(feature = "metadata", not(test)))]
 pub(crate) mod bank;
-mod callers;
+pub(crate) mod callers;
 mod clients;
+mod difference;
 mod effects;
 mod events;
 mod eventually;
@@ -49,6 +52,7 @@ mod strategies;
 mod system;
 mod timers;
 mod values;
+mod variants;
 
 pub use self::harness::{Place, Simulation};
 pub use self::options::{Check, Plain};
@@ -87,11 +91,13 @@ pub(crate) use self::values::describe;
 /// | `always` | a rule for every command and other change: `\|before, after\| bool` |
 /// | `step` | a rule for every command: `\|before, now, command, output, after\| bool` |
 /// | `step_as` | a rule for every command with a caller: `\|before, caller, command, output, after\| bool` |
+/// | `answer_as` | a rule for the answers that a caller may get: `\|state, caller, query, answer\| bool` |
+/// | `event_as` | a rule for the events that a caller may get: `\|state, caller, event\| bool` |
 /// | `replies` | a strategy for the replies to effects; by default, the type's `Arbitrary` |
 /// | `eventually` | a rule that must become true after faults and clients have stopped: `\|state, now\| bool`. If the passing of time makes it false, due commands must make it true again within 2 s |
 /// | `restored` | a rule for the last state before a loss, and the state after the restore: `\|lost, after\| bool` |
 /// | `previous` | the `App` of the previous release, from which the cluster is upgraded |
-/// | `nodes` | the number of nodes, from 1 to 9; 5 by default |
+/// | `nodes` | the number of nodes, from 1 to 9; 3 by default |
 /// | `seeds` | the number of seeds; 20 by default. Every third seed has a restore |
 ///
 /// The test runs the same seeds on every machine, however long they take. `YAKT_SEEDS=500` runs 500
@@ -113,6 +119,12 @@ macro_rules! check {
     };
     (@options [$check:expr, $($draw:tt)*], step_as = $rule:expr $(, $($rest:tt)*)?) => {
         $crate::check!(@options [$check.step_as(stringify!($rule), $rule), $($draw)*] $(, $($rest)*)?)
+    };
+    (@options [$check:expr, $($draw:tt)*], answer_as = $rule:expr $(, $($rest:tt)*)?) => {
+        $crate::check!(@options [$check.answer_as(stringify!($rule), $rule), $($draw)*] $(, $($rest)*)?)
+    };
+    (@options [$check:expr, $($draw:tt)*], event_as = $rule:expr $(, $($rest:tt)*)?) => {
+        $crate::check!(@options [$check.event_as(stringify!($rule), $rule), $($draw)*] $(, $($rest)*)?)
     };
     (@options [$check:expr, $old:expr, $queries:expr, $effects:ident], commands = $new:expr $(, $($rest:tt)*)?) => {
         $crate::check!(@options [$check, $new, $queries, $effects] $(, $($rest)*)?)
@@ -158,7 +170,7 @@ macro_rules! check {
         compile_error!(concat!(
             "`check!` cannot read the option `", stringify!($unknown), "`: write `NAME = VALUE`, ",
             "with one of the names commands, queries, commands_from, queries_from, always, step, ",
-            "step_as, eventually, restored, replies, previous, nodes and seeds"
+            "step_as, answer_as, event_as, eventually, restored, replies, previous, nodes and seeds"
         ))
     };
     (@system $app:ty $(, $($options:tt)*)?) => {

@@ -13,12 +13,17 @@ use yakt::machine::{CallerId, Machine, Since, Timestamp};
 use super::options::Check;
 use super::system::AppSystem;
 use crate::play::scenario::{Scenario, Sut};
+use crate::record::hosts::NODES;
 
 /// So few that a subscriber falls behind now and then.
 const EVENTS_KEPT: usize = 24;
 
 static SYSTEM: LazyLock<Sut> = LazyLock::new(|| {
-    let check = Check::<Second>::default().previous::<First>().replies(any::<u8>).find_events();
+    let check = Check::<Second>::default()
+        .nodes(NODES)
+        .previous::<First>()
+        .replies(any::<u8>)
+        .find_events();
     let system = check.build(|| (0..6_u8).prop_map(Command::Post), any::<()>);
     let scenarios = [
         ("effects", "like app, with callers, effects and a stream of events"),

@@ -5,26 +5,36 @@ use std::sync::{Arc, OnceLock};
 
 use proptest::arbitrary::{Arbitrary, any};
 use proptest::strategy::Strategy;
+use serde_json::Value;
 use yakt::App;
 use yakt::app::{Effects, Events};
+use yakt::internal::app::is_shown;
 use yakt::internal::machine::Inspect;
 use yakt::machine::{CallerId, Machine, Timestamp};
 use yakt::node::NodeId;
 
+use super::callers::{id_of, meeting};
 use super::effects::{EffectView, EffectsOf};
 use super::events::{EventView, EventsOf};
 use super::harness::{Place, SEEDS, Simulation};
 use super::program::{Program, connect};
+use super::replica::ask;
 use super::rules::{Rule, Rules, Transition};
 use super::strategies::{DrawFrom, Generator, Picked, Picker, ToJson};
 use super::system::{AppSystem, SCENARIOS};
-use super::values::{command_json, query_json};
+use super::values::{command_json, parse, query_json, sent};
 use crate::check::judge::machine;
+use crate::check::linear::brief;
 use crate::play::scenario::Sut;
-use crate::record::hosts::{NODES, NODES_MAX};
+use crate::record::hosts::NODES_MAX;
+
+/// The default number of nodes. Three have every kind of failover, and cost 60 % of five.
+const NODES: NodeId = 3;
 
 type CallerRule<A> =
     fn(&A, &CallerId<A>, &<A as Machine>::Command, &<A as Machine>::Output, &A) -> bool;
+
+type AnswerRule<A> = fn(&A, &CallerId<A>, &<A as App>::Query, &<A as App>::Answer) -> bool;
 
 /// The options for the service `A`.
 #[must_use]
@@ -70,6 +80,22 @@ impl<A: App> Check<A> {
                 _ => true,
             }
         })
+    }
+
+    pub fn answer_as(mut self, text: &'static str, rule: AnswerRule<A>) -> Self {
+        let holds = move |state: &dyn Inspect, json: &Value| {
+            let (state, query) = (machine::<A>(state), parse(json)?);
+            for name in meeting::<A>(A::query_needs(&query)) {
+                let answer = ask::<A>(state, name, (&query, json))?;
+                if !rule(state, &id_of(name), &query, &answer) {
+                    let (query, answer) = (brief(json), brief(sent(&answer)?));
+                    return Ok(Some(format!("{name} asks {query}, and gets {answer}")));
+                }
+            }
+            Ok(None)
+        };
+        self.rules.answers.push(Rule { text, holds: Arc::new(holds) });
+        self
     }
 
     fn rule(
@@ -158,8 +184,14 @@ impl<A: App> Check<A> {
         Q: Strategy<Value = A::Query> + 'static,
     {
         let (command, arguments, seeds) = (place.command(), place.arguments(), self.seeds);
+        let lacking = [
+            ("answer_as", self.rules.answers.is_empty()),
+            ("event_as", self.rules.events.is_empty() && self.events.is_some()),
+        ];
+        let lacking =
+            lacking.map(|(rule, lacks)| (lacks && A::CALLER_SINCE.is_some()).then_some(rule));
         let system = AppSystem { command, arguments, ..self.build(commands, queries) }.leak();
-        Simulation { system, seeds }
+        Simulation { system, seeds, lacking }
     }
 
     /// The system, without the command that starts it.
@@ -199,6 +231,28 @@ impl<A: Effects> Check<A> {
 }
 
 impl<A: Events> Check<A> {
+    pub fn event_as(
+        mut self,
+        text: &'static str,
+        rule: fn(&A, &CallerId<A>, &A::Event) -> bool,
+    ) -> Self {
+        let holds = move |it: &Transition<'_>| {
+            let (last, after) =
+                (machine::<A>(it.before).events().position(), machine::<A>(it.after));
+            for (_, event) in after.events().iter().filter(|(it, _)| it.number() > last.number()) {
+                for name in meeting::<A>(A::EVENTS_NEED) {
+                    let caller = id_of(name);
+                    if is_shown::<A>(&caller, event) == Some(true) && !rule(after, &caller, event) {
+                        return Ok(Some(format!("{name} gets the event {}", brief(sent(event)?))));
+                    }
+                }
+            }
+            Ok(None)
+        };
+        self.rules.events.push(Rule { text, holds: Arc::new(holds) });
+        self
+    }
+
     pub fn find_events(mut self) -> Self {
         self.events = Some(Box::leak(Box::new(EventsOf(PhantomData::<A>))));
         self

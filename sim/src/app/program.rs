@@ -2,23 +2,31 @@
 
 use std::sync::Arc;
 
+use axum::Router;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use yakt::access::Need;
+use yakt::internal::http::believe;
 use yakt::internal::raft::{LogEntry, Reply};
 use yakt::machine::{Applied, Proposal};
 use yakt::node::{Node, NodeOptions};
 use yakt::remote::{ClientError, Following};
 use yakt::{App, Remote};
 
-use super::callers::{ANONYMOUS, WRITERS, believe_names, remote};
+use super::callers::{self, ANONYMOUS, WRITERS, named_in, remote, role_of};
 use super::effects::EffectView;
 use super::events::EventView;
-use super::mistake::{Checked, Mistake};
+use super::mistake::{Checked, Mistake, guarded};
 use super::replica::{Shared, empty};
-use super::values::{describe, proposal, read_as, sent, show_result};
+use super::values::{describe, parse, proposal, read_as, sent, show_result};
+use super::variants::Variants;
 use crate::cluster::service::{Hosted, Pinned, Server};
 use crate::world::env::SimEnv;
+use crate::world::rng::SeededRng;
+
+/// The path of commands. All other calls are queries.
+pub(super) const PROPOSE: &str = "/propose";
 
 /// One release of a service.
 #[derive(Clone, Copy)]
@@ -34,6 +42,9 @@ pub(super) struct Program {
     pub(super) read_query: fn(&Value) -> Checked<Value>,
     pub(super) read_output: fn(&Value) -> Checked<Value>,
     pub(super) read_answer: fn(&Value) -> Checked<Value>,
+    need: fn(&str, &Value) -> Checked<Need>,
+    pub(super) note_command: fn(&Variants, &Value),
+    pub(super) note_output: fn(&Variants, &Value),
     pub(super) describe: fn(&LogEntry, &Reply) -> String,
     pub(super) show_result: fn(Option<&Applied>) -> String,
 }
@@ -51,6 +62,9 @@ impl Program {
             read_query: read_as::<A::Query>,
             read_output: read_as::<A::Output>,
             read_answer: read_as::<A::Answer>,
+            need: need::<A>,
+            note_command: Variants::note::<A::Command>,
+            note_output: Variants::note::<A::Output>,
             describe: describe::<A>,
             show_result: show_result::<A>,
         }
@@ -74,32 +88,58 @@ impl Program {
         if self.caller_since.is_some() { WRITERS[place] } else { ANONYMOUS }
     }
 
+    /// The caller that sends `body` to `path`, unless that is the client's usual one.
+    pub(super) fn draw_caller(
+        &self,
+        rng: &mut SeededRng,
+        path: &str,
+        body: &Value,
+    ) -> Option<String> {
+        self.caller_since?;
+        let need = (self.need)(path, body).unwrap_or_else(Mistake::raise);
+        callers::draw(rng, need).map(str::to_owned)
+    }
+
+    /// Whether the role of `caller` may send `body` to `path`. A request that this program cannot
+    /// read has another refusal.
+    pub(super) fn allows(&self, caller: &str, path: &str, body: &Value) -> bool {
+        (self.need)(path, body).ok().is_none_or(|need| role_of(caller).meets(need))
+    }
+
     /// The name of the client that streams events.
     pub(super) fn subscriber(&self) -> &'static str {
         self.caller(1)
     }
 }
 
+/// Prepares a node, and returns further routes for it.
+type Add<'a, A> = &'a dyn Fn(&Arc<Node<SimEnv, A>>) -> Router;
+
 /// A node of `A`, with its routes and timers.
-pub(crate) fn node<A: App>(env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
-    Program::of::<A>().node(env, options)
+pub(crate) fn node<A: App>(env: SimEnv, options: NodeOptions, add: Add<'_, A>) -> Arc<dyn Server> {
+    let node = Node::<SimEnv, A>::new(env, options);
+    let shared = Arc::new(node.clone());
+    let router = yakt::app::router(node.clone()).merge(add(&shared));
+    // The stand-in of the effects can reach the node as long as its routes exist.
+    let held = (believe(&node, router, named_in), shared);
+    Arc::new(Hosted { node, routes: Arc::new(move |_| held.clone().0) })
 }
 
 fn node_of<A: App>(program: &Program, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
-    let node = Node::<SimEnv, A>::new(env, options);
-    let (shared, mut router) = (Arc::new(node.clone()), yakt::app::router(node.clone()));
-    if let Some(effects) = program.effects {
-        effects.attach(&shared);
+    node::<A>(env, options, &|node| {
+        program.effects.inspect(|effects| effects.attach(node));
+        program.events.map_or_else(Router::new, |events| events.router(node))
+    })
+}
+
+/// The roles that may send `body` to `path`.
+fn need<A: App>(path: &str, body: &Value) -> Checked<Need> {
+    if path == PROPOSE {
+        let command = parse(body)?;
+        return guarded("`command_needs`", || A::command_needs(&command));
     }
-    if let Some(events) = program.events {
-        router = router.merge(events.router(&shared));
-    }
-    if program.caller_since.is_some() {
-        router = believe_names(router);
-    }
-    // The stand-in of the effects can reach the node as long as its routes exist.
-    let held = (router, shared);
-    Arc::new(Hosted { node, routes: Arc::new(move |_| held.clone().0) })
+    let query = parse(body)?;
+    guarded("`query_needs`", || A::query_needs(&query))
 }
 
 pub(super) type Called<'a> = Pinned<'a, Result<Value, ClientError>>;

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use openraft::EntryPayload;
+use rand::RngExt;
 use serde_json::Value;
 use yakt::internal::machine::Inspect;
 use yakt::internal::raft::observe::Step;
@@ -16,6 +17,7 @@ use yakt::machine::{
 use yakt::node::NodeId;
 
 use super::answers::{self, Execution, Timeline};
+use super::difference;
 use super::effects::Deliveries;
 use super::events::Publications;
 use super::eventually::Forecast;
@@ -25,11 +27,13 @@ use super::program::Program;
 use super::replica::Shared;
 use super::story::{self, Event, Finder};
 use super::timers::Timers;
+use super::variants::{COMMANDS, OUTPUTS, Variants};
 use crate::check::facts::Facts;
 use crate::check::judge::Judge;
 use crate::check::linear::brief;
 use crate::record::Violation;
 use crate::record::exchanges::{Exchange, Exchanges};
+use crate::world::rng::SeededRng;
 
 /// A state of N times this size gets the experiments at every N-th command.
 const EXAMINED_BYTES: usize = 512;
@@ -48,7 +52,6 @@ type Judged<T = ()> = Result<T, String>;
 /// An entry that has reached the machine: neither a tick nor a retry.
 struct Link {
     index: u64,
-    key: Option<String>,
     event: Event,
     stepped: Stepped,
 }
@@ -57,7 +60,7 @@ impl Link {
     /// Its entry in the idempotency table. A command that the upgrade to callers has overtaken has
     /// no output, and no entry.
     fn owned_key(&self) -> Option<(Option<String>, String)> {
-        let key = self.key.clone().filter(|_| self.stepped.output.is_some())?;
+        let key = self.event.key.clone().filter(|_| self.stepped.output.is_some())?;
         Some((caller_of(&self.event.proposal), key))
     }
 }
@@ -84,6 +87,8 @@ pub(super) struct Replay {
     /// Each state, and when it came into force. A restore brings an earlier state back.
     moments: Vec<(u64, States)>,
     executions: Vec<Execution>,
+    commands: Variants,
+    outputs: Variants,
     /// Whether a mistake was named.
     has_failed: bool,
     /// The calls of the whole run, because a call may outlast a restore. `None` if they are unknown.
@@ -119,6 +124,8 @@ impl Replay {
             timers: Timers::default(),
             applied: 0,
             executions: Vec::new(),
+            commands: Variants::default(),
+            outputs: Variants::default(),
             has_failed: false,
             exchanges: None,
             is_mixed: false,
@@ -154,6 +161,16 @@ impl Replay {
         self.states(self.links.len().saturating_sub(age)).present.clone()
     }
 
+    /// Any state of the run so far. A restore may have lost it.
+    pub(super) fn past_state(&self, rng: &mut SeededRng) -> Shared {
+        self.moments[rng.random_range(0..self.moments.len())].1.present.clone()
+    }
+
+    /// The coverage points for the variants of the commands and the outputs so far.
+    pub(super) fn variant_points(&self) -> Vec<String> {
+        [self.commands.points(COMMANDS), self.outputs.points(OUTPUTS)].concat()
+    }
+
     /// The last state that a node has applied.
     pub(super) fn applied_state(&self) -> Shared {
         self.moments.last().map_or(&self.start, |(_, states)| states).present.clone()
@@ -168,8 +185,8 @@ impl Replay {
         let first = if self.examiner.queries.len() < QUERIES_MAX { 0 } else { self.links.len() };
         self.examiner.queries.push(query.clone());
         for count in first..=self.links.len() {
-            let survived = self.states(count).present.survives(query);
-            survived.map_err(|mistake| self.fail(mistake, count, None))?;
+            let checked = self.examiner.rules.check_answers(&self.states(count).present, query);
+            checked.map_err(|mistake| self.fail(mistake, count, None))?;
         }
         self.examiner.queries.truncate(QUERIES_MAX);
         Ok(())
@@ -268,14 +285,14 @@ impl Replay {
         let is_result = command.as_ref().is_some_and(|it| self.deliveries.is_result(it));
         let is_of_client = key.is_some() || is_result || self.exchanges.is_none();
         let count = self.links.len();
-        let mut event = Event { proposal, is_of_client, is_upgrade: false, is_lost: false };
+        let mut event = Event { proposal, key, is_of_client, is_upgrade: false, is_lost: false };
         let before = self.states(count);
         let is_examined = count.is_multiple_of(1 + before.present.bytes().len() / EXAMINED_BYTES);
         let stepped = self.examiner.step(before, &event.proposal, usize::from(is_examined));
         let stepped = stepped.map_err(|mistake| self.fail(mistake, count, Some(event.clone())))?;
         match &stepped.command {
             Some(command) if !is_of_client => self.check_due(id, stamp, command)?,
-            Some(_) if key.is_some() && stepped.output.is_some() => {
+            Some(_) if event.key.is_some() && stepped.output.is_some() => {
                 self.check_caller(id, &event)?;
             }
             _ => {}
@@ -287,8 +304,12 @@ impl Replay {
         if let Some(lost) = self.lost.take() {
             self.check_restore(lost, &event, &stepped.states.present)?;
         }
+        if let (Some(command), Some(output)) = (&stepped.command, &stepped.output) {
+            (self.examiner.present.note_command)(&self.commands, command);
+            (self.examiner.present.note_output)(&self.outputs, output);
+        }
         let outcome = stepped.outcome.clone();
-        let link = Link { index: id.index, key, event, stepped };
+        let link = Link { index: id.index, event, stepped };
         self.keys.extend(link.owned_key().map(|key| (key, count)));
         self.links.push(link);
         Ok(outcome)
@@ -318,9 +339,10 @@ impl Replay {
         let active = self.recent_state(0).active_version().machine;
         let is_needed = self.examiner.present.caller_since.is_some_and(|since| since <= active);
         if is_needed && event.proposal.caller().is_none() {
+            let command = story::named(&self.start.present, &event.proposal, event.key.as_deref());
+            let (index, command) = (id.index, command.unwrap_or_default());
             return Err(format!(
-                "callers: entry {} applies a command without its caller",
-                id.index
+                "callers: entry {index} applies {command}, but without its caller"
             ));
         }
         Ok(())
@@ -393,19 +415,26 @@ impl Replay {
             self.replay(entry)?;
         }
         let own = &self.states(self.links_until(index)).present;
-        match self.results.get(position(index)) {
-            Some(result) if *result == reply.0 && !own.differs_from(state) => Ok(()),
-            result => Err(format!(
-                "replay: at entry {index}, a node differs from the replay of the log\n  \
-                 node:   {}\n          {}\n  replay: {}\n          {}",
-                self.show_result(reply.0.as_ref()),
-                brief(
-                    own.show_other(state).as_deref().unwrap_or("a state of the previous program")
-                ),
-                self.show_result(result.and_then(Option::as_ref)),
-                brief(own.show())
-            )),
+        let result = self.results.get(position(index));
+        if result == Some(&reply.0) && !own.differs_from(state) {
+            return Ok(());
         }
+        let command = match &entry.payload {
+            EntryPayload::Normal(it) => {
+                story::named(own, &it.0, it.0.key.as_ref().map(|it| it.key()))
+            }
+            _ => None,
+        };
+        let states = own.same_type(state).filter(|_| own.differs_from(state));
+        let states = states.map(|it| difference::of_states(["node", "replay"], [it, &**own]));
+        Err(format!(
+            "replay: at entry {index}{}, a node differs from the replay of the log\n  \
+             node:   {}\n  replay: {}{}",
+            command.map(|it| format!(", {it}")).unwrap_or_default(),
+            self.show_result(reply.0.as_ref()),
+            self.show_result(result.and_then(Option::as_ref)),
+            states.map(|it| format!("\n{it}").replace('\n', "\n  ")).unwrap_or_default()
+        ))
     }
 
     fn show_result(&self, applied: Option<&Applied>) -> String {
@@ -417,7 +446,7 @@ impl Replay {
         let is_first = id.index >= self.applied;
         self.applied = self.applied.max(id.index + 1);
         let Ok(place) = self.links.binary_search_by_key(&id.index, |it| it.index) else { return };
-        let Link { key, stepped, event, .. } = &self.links[place];
+        let Link { stepped, event, .. } = &self.links[place];
         if !event.is_of_client && stepped.command.is_some() {
             self.timers.applied(nanos, node, id);
             self.fired += u64::from(is_first);
@@ -427,7 +456,7 @@ impl Replay {
         }
         self.moments.push((nanos, stepped.states.clone()));
         if let (Some(key), Some(command), Some(output)) =
-            (key.clone(), stepped.command.clone(), stepped.output.clone())
+            (event.key.clone(), stepped.command.clone(), stepped.output.clone())
         {
             let caller = caller_of(&event.proposal);
             self.executions.push(Execution { at: nanos, key, caller, command, output });
@@ -495,7 +524,8 @@ impl Judge for Replay {
 
     fn finish(&self, since_restore: &[Exchange], _facts: &Facts) -> Result<usize, Violation> {
         let Some(all) = self.exchanges.as_ref().map(Exchanges::all) else { return Ok(0) };
-        let judged = answers::calls(&all, &self.examiner.present, self.is_mixed)
+        let previous = self.examiner.previous.as_ref().filter(|_| self.is_mixed);
+        let judged = answers::calls(&all, &self.examiner.present, previous)
             .and_then(|calls| answers::check(&calls, &self.executions, self));
         judged.map_err(|mut violation| {
             let first = all.len().saturating_sub(since_restore.len());

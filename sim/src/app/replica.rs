@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use serde_json::Value;
 use yakt::App;
-use yakt::internal::codec::encode_versioned;
+use yakt::internal::codec::{encode_versioned, shown};
 use yakt::internal::machine::Inspect;
 use yakt::machine::{Applied, DecodeError, Proposal, Replicated, Timestamp};
 
-use super::callers::{ANONYMOUS, WRITERS, id_of};
+use super::callers::{id_of, meeting};
 use super::mistake::{Cause, Checked, Mistake, guarded};
 use super::values::{command_json, parse, received, sent};
 use crate::check::linear::brief;
@@ -29,8 +29,10 @@ pub(super) trait Replica: Inspect {
     fn differs_from(&self, other: &dyn Inspect) -> bool;
     /// The machine, for a message.
     fn show(&self) -> String;
-    /// Like [`show`](Self::show), if `other` has a machine of this type.
-    fn show_other(&self, other: &dyn Inspect) -> Option<String>;
+    /// The machine, for a comparison in a message.
+    fn tree(&self) -> Value;
+    /// `other`, if it has a machine of this type.
+    fn same_type<'a>(&self, other: &'a dyn Inspect) -> Option<&'a dyn Replica>;
     fn command(&self, proposal: &Proposal) -> Checked<Option<Value>>;
     fn output(&self, applied: &Applied) -> Checked<Option<Value>>;
     /// Checks only that `query` does not panic, which costs less than its answer.
@@ -70,12 +72,16 @@ impl<A: App> Replica for Replicated<A> {
 
     fn show(&self) -> String {
         let json = serde_json::to_string(&A::written(self));
-        json.unwrap_or_else(|_| "(a state that JSON cannot show)".to_owned())
+        json.unwrap_or_else(|_| self.tree().to_string())
     }
 
-    fn show_other(&self, other: &dyn Inspect) -> Option<String> {
+    fn tree(&self) -> Value {
+        shown(&A::written(self)).unwrap_or_else(|| "a state that cannot be shown".into())
+    }
+
+    fn same_type<'a>(&self, other: &'a dyn Inspect) -> Option<&'a dyn Replica> {
         let other: &dyn Any = other;
-        other.downcast_ref::<Self>().map(Self::show)
+        Some(other.downcast_ref::<Self>()?)
     }
 
     fn command(&self, proposal: &Proposal) -> Checked<Option<Value>> {
@@ -89,12 +95,13 @@ impl<A: App> Replica for Replicated<A> {
     }
 
     fn survives(&self, query: &Value) -> Checked {
-        let writers = A::CALLER_SINCE.map_or(&[][..], |_| &WRITERS);
-        [ANONYMOUS].iter().chain(writers).try_for_each(|it| ask::<A>(self, it, query).map(drop))
+        let parsed = parse(query)?;
+        let mut callers = meeting::<A>(A::query_needs(&parsed));
+        callers.try_for_each(|caller| ask::<A>(self, caller, (&parsed, query)).map(drop))
     }
 
     fn answer(&self, caller: &str, query: &Value) -> Checked<Value> {
-        received(&ask::<A>(self, caller, query)?)
+        received(&ask::<A>(self, caller, (&parse(query)?, query))?)
     }
 
     fn timer(&self) -> Checked<Option<(Timestamp, Value)>> {
@@ -103,9 +110,12 @@ impl<A: App> Replica for Replicated<A> {
     }
 }
 
-fn ask<A: App>(state: &A, caller: &str, json: &Value) -> Checked<A::Answer> {
-    let query = parse(json)?;
-    guarded("`query`", || state.query_as(&id_of(caller), &query)).map_err(
+pub(super) fn ask<A: App>(
+    state: &A,
+    caller: &str,
+    (query, json): (&A::Query, &Value),
+) -> Checked<A::Answer> {
+    guarded("`query`", || state.query_as(&id_of(caller), query)).map_err(
         |Mistake { cause, evidence }| {
             cause.shown_by(format!("{evidence}\nfor the query {}", brief(json)))
         },

@@ -8,7 +8,8 @@ use yakt::machine::{Proposal, Timestamp};
 use super::eventually::Forecast;
 use super::examiner::{Examiner, ROUNDS_THOROUGH, States, apply};
 use super::mistake::{Cause, Mistake, guarded};
-use super::values::with_caller;
+use super::replica::Shared;
+use super::values::{with_caller, with_key};
 use crate::check::linear::brief;
 use crate::faults::shrink::minimal;
 
@@ -23,6 +24,8 @@ const LINES_MAX: usize = 12;
 pub(super) struct Event {
     /// It has no key, and its clock is the entry's stamp.
     pub(super) proposal: Proposal,
+    /// The idempotency key that the entry had.
+    pub(super) key: Option<String>,
     pub(super) is_of_client: bool,
     /// An upgrade is never removed, because later commands may need its version.
     pub(super) is_upgrade: bool,
@@ -81,13 +84,24 @@ pub(super) fn tell(
             break;
         }
     }
-    let lines = lines(start, &merged(&kept));
+    let events = merged(&kept);
+    let last = events.last().filter(|_| finder == Finder::Step);
+    let command = last.and_then(|it| named(&start.present, &it.proposal, it.key.as_deref()));
+    let mistake = command.map_or_else(|| mistake.to_string(), |command| mistake.at(&command));
+    let lines = lines(start, &events);
     let (omitted, shown) = lines.split_at(lines.len().saturating_sub(LINES_MAX));
     match omitted.len() {
         _ if shown.is_empty() => format!("{mistake}\nThe empty state shows it."),
         0 => format!("{mistake}\nThese steps show it, from the empty state:{}", shown.concat()),
         count => format!("{mistake}\nThese steps show it, after {count} others:{}", shown.concat()),
     }
+}
+
+/// The command in `proposal` with its caller and its `key`, for a headline. `state` reads it.
+pub(super) fn named(state: &Shared, proposal: &Proposal, key: Option<&str>) -> Option<String> {
+    let command = brief(state.command(proposal).ok()??);
+    let caller = proposal.caller().map(|(name, _)| format!(" from {name}")).unwrap_or_default();
+    Some(format!("{command}{caller}{}", with_key(key)))
 }
 
 impl Search<'_> {

@@ -11,12 +11,12 @@ use yakt::internal::raft::{LogEntry, Reply};
 use yakt::machine::COMMAND_BYTES_MAX;
 use yakt::node::{NodeId, NodeOptions};
 
-use super::answers::{PROPOSE, QUERY, STALE_QUERY};
+use super::answers::{QUERY, STALE_QUERY};
 use super::clients::{Crowd, Player, operations};
 use super::effects::set_receiver;
 use super::examiner::Examiner;
 use super::mistake::Mistake;
-use super::program::{Connect, Program};
+use super::program::{Connect, PROPOSE, Program};
 use super::replay::Replay;
 use super::rules::Rules;
 use super::strategies::Generator;
@@ -42,7 +42,7 @@ pub(super) const CHECK: Theme = Theme {
     name: "check",
     duration: (Duration::from_secs(8), Duration::from_secs(40)),
     duration_long: None,
-    operations_max: 200,
+    operations_max: PLANS.0,
     families: Family::ALL,
     all_on: false,
     nodes: NODES,
@@ -63,7 +63,12 @@ pub(super) const SCENARIOS: [(&str, &str); 2] = [
 /// number of commands.
 const MILLIS_MAX: u64 = 45_000;
 const HEARTBEAT_MILLIS_MIN: u64 = 100;
-const OPERATIONS_MAX: usize = 700;
+
+/// The most operations of one client, and of all clients. A run spends most of its time on them.
+const PLANS: (usize, usize) = (120, 420);
+
+/// The same limits for the scenarios that test the library, whose bugs need more load.
+const PLANS_OF_LIBRARY: (usize, usize) = (200, 700);
 
 /// The time before the faults, which may stop a cluster for a whole run. The first client uses it
 /// for this many operations, with this pause in microseconds.
@@ -190,7 +195,7 @@ impl Clients for AppSystem {
     }
 
     fn draw(&self, rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
-        let mut next = operations(rng, &self.commands, &self.queries);
+        let mut next = operations(rng, &self.present, &self.commands, &self.queries);
         // The others may send little, or finish before a restore or an upgrade.
         let pause = 1_000 * demand.duration.min(MILLIS_MAX) / demand.operations_max.max(1) as u64;
         let steady = (demand.operations_max, pause.max(1));
@@ -207,7 +212,7 @@ impl Clients for AppSystem {
         clients: usize,
         nodes: NodeId,
     ) -> Vec<Vec<Operation>> {
-        let mut next = operations(rng, &self.commands, &self.queries);
+        let mut next = operations(rng, &self.present, &self.commands, &self.queries);
         plans::draw_steady(rng, clients, nodes, &mut next)
     }
 
@@ -256,18 +261,29 @@ impl System for AppSystem {
 
     fn scenarios(&'static self) -> Vec<Scenario> {
         let (name, about) = self.scenarios[0];
-        let check = Scenario::extended(self, Theme { name, ..CHECK }, about, |schedule| {
-            shorten(schedule);
-            add_restore(schedule);
-        });
+        let operations_max = plans_of(name).0;
+        let check =
+            Scenario::extended(self, Theme { name, operations_max, ..CHECK }, about, |schedule| {
+                shorten(schedule);
+                add_restore(schedule);
+            });
         let (name, about) = self.scenarios[1];
-        let upgrade = Scenario::extended(self, Theme { name, ..CHECK_UPGRADE }, about, shorten);
+        let upgrade = Scenario::extended(
+            self,
+            Theme { name, operations_max, ..CHECK_UPGRADE },
+            about,
+            shorten,
+        );
         if self.has_previous() { vec![check, upgrade] } else { vec![check] }
     }
 }
 
+fn plans_of(scenario: &str) -> (usize, usize) {
+    if SCENARIOS.iter().any(|(name, _)| *name == scenario) { PLANS } else { PLANS_OF_LIBRARY }
+}
+
 fn shorten(schedule: &mut Schedule) {
-    let Schedule { settings, faults, clients, .. } = schedule;
+    let Schedule { scenario, settings, faults, clients, .. } = schedule;
     settings.heartbeat_millis = settings.heartbeat_millis.max(HEARTBEAT_MILLIS_MIN);
     settings.duration_millis = settings.duration_millis.min(MILLIS_MAX);
     // The cluster still takes commands under these two conditions, so the calm time may have them.
@@ -280,7 +296,7 @@ fn shorten(schedule: &mut Schedule) {
         operation.not_before += 1_000 * CALM_MILLIS;
     }
     faults.retain(|planned| planned.at < settings.duration_millis);
-    while clients.len() > 1 && clients.iter().map(Vec::len).sum::<usize>() > OPERATIONS_MAX {
+    while clients.len() > 1 && clients.iter().map(Vec::len).sum::<usize>() > plans_of(scenario).1 {
         clients.pop();
     }
 }

@@ -95,6 +95,11 @@ pub(super) fn with_caller(proposal: &Proposal, command: &str) -> String {
     proposal.caller().map_or(command.to_owned(), |(name, _)| format!("{name}: {command}"))
 }
 
+/// The words that name the idempotency key of a command, if it has one.
+pub(super) fn with_key(key: Option<&str>) -> String {
+    key.map(|key| format!(" with the key {key:?}")).unwrap_or_default()
+}
+
 /// The result of an entry, for a message.
 pub(super) fn show_result<A: App>(applied: Option<&Applied>) -> String {
     match applied.map(|it| (&it.outcome, it.output::<A>())) {

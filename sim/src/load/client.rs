@@ -38,6 +38,8 @@ pub struct Client {
     /// Whether requests that cannot change a state stay out of `exchanges`.
     omits_reads: bool,
     stop: Arc<AtomicBool>,
+    /// Takes the place of the token that all clients of `exchanges` share.
+    token: Option<String>,
 }
 
 /// A connection, and the number that identifies it in the recorded exchanges.
@@ -58,12 +60,17 @@ impl Client {
             exchanges,
             omits_reads: false,
             stop,
+            token: None,
         }
     }
 
     /// Makes the client wait this long for each answer.
     pub(crate) fn with_patience(self, patience: Duration) -> Self {
         Self { patience, ..self }
+    }
+
+    pub(crate) fn with_token(self, token: Option<String>) -> Self {
+        Self { token, ..self }
     }
 
     /// Sets the flag that [`should_stop`](Self::should_stop) reads.
@@ -122,6 +129,7 @@ impl Client {
     ) -> Result<(u64, Answer), NoAnswer> {
         let deadline = rt::now::<SimEnv>() + self.patience;
         let (token, tls) = self.exchanges.signed_in().map(|it| (it.token, it.tls)).unzip();
+        let token = self.token.as_deref().or(token);
         let mut connection = match self.connections.remove(addr) {
             Some(kept) if kept.sender.is_ready() => kept,
             _ => {

@@ -3,31 +3,45 @@
 //! The script is synchronous. Each of its calls runs the simulation until that call is complete, and
 //! then panics if a checker has found a violation.
 
-use std::marker::PhantomData;
+use std::any::Any;
 use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
+use yakt::access::AccessRole;
+use yakt::app::Effects;
 use yakt::node::NodeId;
 use yakt::remote::ClientError;
 use yakt::{App, Remote};
 
-use self::stage::{Program, Stage};
+use self::effects::Receiver;
+use self::stage::Stage;
+use crate::app::callers;
 use crate::check::judge::machine;
 use crate::load::client::Client;
-use crate::record::hosts::{NODES_MAX, host, http};
+use crate::record::hosts::{host, http};
 use crate::record::request::{Answer, Request};
-use crate::runner::Seeds;
 use crate::world::World;
 use crate::world::disk::CrashMode;
 use crate::world::env::SimEnv;
 
+mod effects;
 mod process;
+mod setup;
 mod stage;
+
+pub use self::effects::Attempt;
+pub use self::setup::SimSetup;
+
+/// Longest wait for an attempt of an effect, beyond the service's timeout and its longest pause.
+const ATTEMPT_LIMIT: Duration = Duration::from_secs(30);
 
 /// Longest virtual time of [`Sim::wait`]. Heartbeats would keep a hopeless wait running forever.
 const WAIT_LIMIT: Duration = Duration::from_hours(1);
 
 /// A simulated cluster of the service `A`, which a test drives step by step.
+/// [`script!`](crate::script!) starts one.
 ///
 /// ```no_run
 /// # use std::time::Duration;
@@ -48,51 +62,50 @@ const WAIT_LIMIT: Duration = Duration::from_hours(1);
 /// Every method panics if a checker finds a violation meanwhile, if a node panics or stops by itself,
 /// or if it is given a node that does not exist.
 pub struct Sim<A> {
-    stage: Stage,
+    stage: Rc<Stage>,
     remote: Remote<A, SimEnv>,
-    /// A simulation belongs to its thread.
-    thread: PhantomData<*const ()>,
+    /// The token of the caller, unless that is `anonymous`.
+    token: Option<String>,
+    /// The [`Receiver`], if effects run.
+    receiver: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 impl<A: App> Sim<A> {
-    /// Starts `nodes` nodes, waits until they have formed a cluster, and runs `script` with seed 1.
-    /// The variable `YAKT_SEED` selects another seed, and `YAKT_SEEDS` a number of seeds.
-    ///
-    /// Call this on the thread of a `#[test]`. Each seed needs its own process, which repeats the test
-    /// up to this call. So `script` cannot pass values to the rest of the test.
+    /// Like [`SimSetup::run`], for a service without effects and events. Unlike the macro, this works
+    /// in generic code.
     ///
     /// # Panics
     ///
-    /// With the first panic of `script`, or if `nodes` is not between 1 and 9.
+    /// As [`SimSetup::run`].
     #[track_caller]
     pub fn run(nodes: NodeId, script: impl Fn(&Self) + Sync) {
-        let seeds = Seeds::from_env(1);
-        let seeds = (0..seeds.count).map(|place| seeds.at(place));
-        Self::run_seeds(nodes, seeds, script);
+        SimSetup::plain().run(nodes, script);
     }
 
-    /// Like [`run`](Self::run), with each of `seeds`. The variables have no effect.
+    /// Like [`SimSetup::run_seeds`], for a service without effects and events.
     ///
     /// # Panics
     ///
-    /// As [`run`](Self::run).
+    /// As [`SimSetup::run`].
     #[track_caller]
     pub fn run_seeds(
         nodes: NodeId,
         seeds: impl IntoIterator<Item = u64>,
         script: impl Fn(&Self) + Sync,
     ) {
-        assert!(
-            (1..=NODES_MAX).contains(&nodes),
-            "a cluster has 1 to {NODES_MAX} nodes, not {nodes}"
-        );
-        process::for_each_seed(&mut seeds.into_iter(), &|seed| {
-            let stage = Stage::new(Program::of::<A>(), nodes, seed);
-            let remote = stage.act(|_| Remote::in_env(stage.client.clone(), (1..=nodes).map(http)));
-            let sim = Self { stage, remote, thread: PhantomData };
-            script(&sim);
-            sim.stage.finish();
-        });
+        SimSetup::plain().run_seeds(nodes, seeds, script);
+    }
+
+    /// The same cluster, as the caller `name` sees it. The nodes check its `role`, as nodes with
+    /// authentication do. Without this call, the script is `anonymous`, with the role `admin`.
+    #[must_use]
+    #[track_caller]
+    pub fn caller(&self, name: &str, role: AccessRole) -> Self {
+        assert!(!name.is_empty() && name == name.trim(), "{name:?} is no name of a caller");
+        let token = Some(callers::token(name, role));
+        let credentials = || callers::credentials(&self.stage.client, token.clone());
+        let remote = self.stage.act(|_| self.remote.clone().with_credentials(credentials()));
+        Self { stage: Rc::clone(&self.stage), remote, token, receiver: self.receiver.clone() }
     }
 
     /// Calls [`Remote::propose`], and waits for its result.
@@ -111,7 +124,8 @@ impl<A: App> Sim<A> {
     #[track_caller]
     pub fn send(&self, node: NodeId, request: &Request) -> Option<Answer> {
         let (addr, exchanges) = (http(self.stage.known(node)), self.stage.cluster.exchanges());
-        let mut client = Client::new(self.stage.client.clone()).noting(exchanges.clone());
+        let client = Client::new(self.stage.client.clone()).noting(exchanges.clone());
+        let mut client = client.with_token(self.token.clone());
         self.wait(async move { client.send(&addr, request).await.ok() })
     }
 
@@ -204,6 +218,33 @@ impl<A: App> Sim<A> {
     #[track_caller]
     pub fn world<T>(&self, act: impl FnOnce(&World) -> T) -> T {
         self.stage.act(|cluster| act(cluster.world()))
+    }
+}
+
+impl<A: Effects> Sim<A> {
+    /// Waits until a node runs an effect. The script then decides how that attempt ends. Returns
+    /// `None` if no attempt comes within `TIMEOUT`, `PAUSE_MAX` and 30 s.
+    #[track_caller]
+    pub fn attempt(&self) -> Option<Attempt<A>> {
+        let limit = A::TIMEOUT.saturating_add(A::PAUSE_MAX).saturating_add(ATTEMPT_LIMIT);
+        self.stage.run(limit.min(WAIT_LIMIT), pin!(self.receiver().next()))
+    }
+
+    /// Lets `handler` answer all attempts from now on, in place of [`attempt`](Self::attempt). It
+    /// gets the key and the effect.
+    #[track_caller]
+    pub fn answer_effects(
+        &self,
+        handler: impl FnMut(&str, &A::Effect) -> Result<A::Reply, String> + Send + 'static,
+    ) {
+        let receiver = self.receiver();
+        self.stage.act(|_| receiver.answer_with(Box::new(handler)));
+    }
+
+    #[track_caller]
+    fn receiver(&self) -> &Receiver<A> {
+        let receiver = self.receiver.as_ref().and_then(|it| it.downcast_ref());
+        receiver.expect("`Sim::run` runs no effects; start the test with `script!(…).run`")
     }
 }
 

@@ -5,6 +5,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use futures_util::future::{Either, select};
 use madsim::runtime::Runtime;
 use tokio::sync::oneshot;
@@ -12,7 +13,7 @@ use yakt::App;
 use yakt::env::rt;
 use yakt::internal::machine::Inspect;
 use yakt::internal::raft::{LogEntry, Reply};
-use yakt::node::{NodeId, NodeOptions};
+use yakt::node::{Node, NodeId, NodeOptions};
 
 use crate::check::judge::Judge;
 use crate::check::liveness::RECOVERY_LIMIT;
@@ -173,17 +174,25 @@ impl Stage {
     }
 }
 
+/// Prepares a node, and returns further routes for it.
+pub(super) type Addition<A> = Arc<dyn Fn(&Node<SimEnv, A>) -> Router + Send + Sync>;
+
 /// The nodes and the judge of an [`App`].
 pub(super) struct Program {
-    node: fn(SimEnv, NodeOptions) -> Arc<dyn Server>,
+    node: Box<dyn Fn(SimEnv, NodeOptions) -> Arc<dyn Server> + Send + Sync>,
     judge: fn() -> Box<dyn Judge>,
     describe: fn(&LogEntry, &Reply) -> String,
 }
 
 impl Program {
-    pub(super) fn of<A: App>() -> Self {
+    pub(super) fn of<A: App>(additions: Vec<Addition<A>>) -> Self {
+        let node = move |env, options| {
+            crate::app::node::<A>(env, options, &|node| {
+                additions.iter().fold(Router::new(), |all, add| all.merge(add(node)))
+            })
+        };
         Self {
-            node: crate::app::node::<A>,
+            node: Box::new(node),
             judge: crate::app::judge::<A>,
             describe: crate::app::describe::<A>,
         }

@@ -40,6 +40,8 @@ mod principal;
 mod revocable;
 mod routes;
 mod scope;
+#[cfg(feature = "inspect")]
+pub(crate) mod simulated;
 
 pub(crate) use self::gate::Gate;
 pub use self::principal::Principal;

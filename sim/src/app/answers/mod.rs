@@ -7,6 +7,7 @@
 //! - A retry with a key has the output of the first attempt. The replay decides whether the cluster
 //!   may have forgotten the key, after ten minutes or a restore.
 //! - A command with a caller belongs to the calls of that caller, and so does its key.
+//! - A request gets 403 exactly if its caller lacks the role that it needs.
 //! - A query has the answer of a state between its call and its answer. A stale query may have that
 //!   of any earlier state.
 //! - Followed answers begin like a query, never go back, and differ from their predecessors.
@@ -18,7 +19,9 @@ use hyper::StatusCode;
 use serde_json::Value;
 
 use super::callers::ANONYMOUS;
-use super::program::Program;
+use super::difference;
+use super::program::{PROPOSE, Program};
+use super::values::with_key;
 use crate::check::exemptions::OLD_PROGRAM;
 use crate::check::linear::brief;
 use crate::record::Violation;
@@ -27,7 +30,6 @@ use crate::record::exchanges::{Effect, Exchange};
 #[cfg(test)]
 mod tests;
 
-pub(super) const PROPOSE: &str = "/propose";
 pub(super) const QUERY: &str = "/query";
 pub(super) const STALE_QUERY: &str = "/query?consistency=stale";
 /// Each answer to a follower is one exchange.
@@ -90,13 +92,24 @@ impl Call<'_> {
         let Self { client, path, body, .. } = self;
         let got = if let Told::Answer(it) = &self.result { brief(it) } else { "an error".into() };
         let (body, begun, ended) = (brief(body), seconds(self.begun), seconds(self.ended));
-        let what = format!("{client} sent {body} to {path} at {begun}, and got {got} at {ended}");
+        let caller = if self.caller == ANONYMOUS { "" } else { &format!(" as {}", self.caller) };
+        let request = format!("{body}{} to {path}{caller}", with_key(self.key));
+        let what = format!("{client} sent {request} at {begun}, and got {got} at {ended}");
         Violation::blaming(rule, (self.number, format!("{what},\nbut {why}")))
     }
 
     /// Whether `execution` has the caller of this call, or none.
     fn may_own(&self, execution: &Execution) -> bool {
         execution.caller.as_ref().is_none_or(|caller| caller == self.caller)
+    }
+
+    /// The caller lacks the role. So the call must have no effect, even if its answer was lost.
+    fn refuse(&mut self) -> Result<(), Violation> {
+        if matches!(self.result, Told::Answer(_) | Told::KeyReused) {
+            return Err(self.blame("roles", "its caller lacks the role that it needs"));
+        }
+        self.result = Told::Refused;
+        Ok(())
     }
 
     fn got(&self, output: &Value) -> bool {
@@ -108,14 +121,14 @@ fn seconds(nanos: u64) -> String {
     format!("{:.3} s", Duration::from_nanos(nanos).as_secs_f64())
 }
 
-/// The calls of the service among `exchanges`. `is_mixed` says that some nodes had the previous
-/// program, which does not know every request.
+/// The calls of the service among `exchanges`. Some nodes may have had the `previous` program,
+/// which does not know every request.
 pub(super) fn calls<'a>(
     exchanges: &'a [Exchange],
     program: &Program,
-    is_mixed: bool,
+    previous: Option<&Program>,
 ) -> Result<Vec<Call<'a>>, Violation> {
-    let mut calls = Vec::new();
+    let (mut calls, is_mixed) = (Vec::new(), previous.is_some());
     for (number, exchange) in exchanges.iter().enumerate() {
         let Exchange { client, request, begun, ended, .. } = exchange;
         let read = match request.path.as_str() {
@@ -134,6 +147,9 @@ pub(super) fn calls<'a>(
             ended: ended.unwrap_or(u64::MAX),
             result: Told::Unknown,
         };
+        let allows = |program: &Program| program.allows(call.caller, call.path, &call.body);
+        let is_allowed = allows(program);
+        let is_disputed = OLD_PROGRAM.excuses(previous.is_some_and(|it| allows(it) != is_allowed));
         call.result = match exchange.effect() {
             Effect::None => Told::Refused,
             Effect::Unknown => Told::Unknown,
@@ -145,6 +161,7 @@ pub(super) fn calls<'a>(
                 StatusCode::OK | UNREADABLE if OLD_PROGRAM.excuses(is_mixed) => Told::Unknown,
                 StatusCode::BAD_REQUEST if OLD_PROGRAM.excuses(is_mixed) => Told::Refused,
                 StatusCode::PAYLOAD_TOO_LARGE => Told::Refused,
+                StatusCode::FORBIDDEN if !is_allowed || is_disputed => Told::Refused,
                 // Only an admin may send that, and a strategy may generate it for any caller.
                 StatusCode::FORBIDDEN
                     if answer.body["detail"]
@@ -161,6 +178,9 @@ pub(super) fn calls<'a>(
                 }
             },
         };
+        if !is_allowed && !is_disputed {
+            call.refuse()?;
+        }
         calls.push(call);
     }
     Ok(calls)
@@ -267,11 +287,13 @@ fn unpaired(count: usize, partners: usize, fits: &dyn Fn(usize, usize) -> bool) 
     (0..count).find(|item| !place(*item, &choices, &mut owners, &mut vec![false; partners]))
 }
 
-fn unasked(Execution { at, command, .. }: &Execution) -> Violation {
+fn unasked(Execution { at, command, key, caller, .. }: &Execution) -> Violation {
+    let caller = caller.as_ref().map(|name| format!(" from {name}")).unwrap_or_default();
     Violation::safety(format!(
-        "unasked commands: {} took effect at {},\nbut it was never sent, was refused, or had taken \
+        "unasked commands: {}{caller}{} took effect at {},\nbut it was never sent, was refused, or had taken \
          effect before",
         brief(command),
+        with_key(Some(key)),
         seconds(*at)
     ))
 }
@@ -295,12 +317,10 @@ fn check_reads(calls: &[&Call<'_>], timeline: &dyn Timeline) -> Result<(), Viola
             _ => ("queries", "in between", (begun..=ended).find(fits)),
         };
         let Some(found) = found else {
-            let right = timeline
-                .answers(ended, call.caller, &call.body)
-                .first()
-                .map(brief)
-                .unwrap_or_default();
-            let why = format!("no state {span} has this answer; the last one has {right}");
+            let right = timeline.answers(ended, call.caller, &call.body).into_iter().next();
+            let right = right.map(|it| it.to_string()).unwrap_or_default();
+            let [right, got] = difference::of_texts(&right, &answer.to_string());
+            let why = format!("no state {span} has {got}; the last one has {right}");
             return Err(call.blame(rule, &why));
         };
         if call.path == FOLLOW {

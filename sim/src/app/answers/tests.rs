@@ -94,6 +94,23 @@ fn a_refused_command_has_no_effect_and_an_unknown_one_at_most_one() {
 }
 
 #[test]
+fn a_call_without_its_role_gets_no_answer_and_has_no_effect() {
+    assert!(call(QUERY, 1, 2, 0).refuse().unwrap_err().what.starts_with("roles: c1 sent"));
+    let mut lost = told(Told::Unknown);
+    lost.refuse().unwrap();
+    assert_eq!(broken(&[lost], &[(15, "a", 1)]), "unasked commands");
+}
+
+#[test]
+fn a_headline_names_the_command_its_key_and_its_caller() {
+    let what = keyed(call(PROPOSE, 1, 2, 0)).blame("keys", "").what;
+    assert!(
+        what.starts_with(r#"keys: c1 sent "add" with the key "a" to /propose as ann"#),
+        "{what}"
+    );
+}
+
+#[test]
 fn a_retry_has_the_remembered_output() {
     let retried = |output| [call(PROPOSE, 10, 20, 1), call(PROPOSE, 30, 40, output)].map(keyed);
     assert_eq!(broken(&retried(1), &[(15, "a", 1)]), "");

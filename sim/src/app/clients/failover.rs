@@ -7,6 +7,7 @@ use std::time::Duration;
 use yakt::node::NodeId;
 
 use super::Crowd;
+use crate::app::callers::ANONYMOUS;
 use crate::check::exemptions::DISTURBED_FAILOVER;
 use crate::record::Violation;
 use crate::record::exchanges::{Effect, Exchange};
@@ -22,12 +23,12 @@ impl Crowd {
         }
         let node = cluster.wait_for_leader().await? % cluster.size() + 1;
         let query = cluster.service().probe().body.unwrap_or_default();
-        let early = Arc::clone(self).follow(node, query.clone());
+        let early = Arc::clone(self).follow(node, ANONYMOUS, query.clone());
         let what = || "followers: a calm cluster gives no first answer".to_owned();
         self.expect(Duration::ZERO, &|_| early.last.lock().is_some(), &what).await?;
         let leaders = watch.leaders();
         cluster.cut_off(node).await;
-        let late = Arc::clone(self).follow(node, query);
+        let late = Arc::clone(self).follow(node, ANONYMOUS, query);
         let (is_served, host) = (self.is_served_via(node).await, late.host());
         self.inform([early, late].into()).await?;
         let has_failed = |it: &Exchange| it.client == host && it.effect() == Effect::None;
@@ -44,7 +45,8 @@ impl Crowd {
     async fn is_served_via(self: &Arc<Self>, node: NodeId) -> bool {
         let (crowd, service) = (Arc::clone(self), self.cluster.service());
         let asked = self.cluster.world().start("failover", move |env| async move {
-            let [writer, reader] = [node; 2].map(|first| crowd.caller(&env, first, false));
+            let [writer, reader] =
+                [node; 2].map(|first| crowd.caller(&env, (first, ANONYMOUS, false)));
             let (write, read) = (Request { key: None, ..service.write("away") }, service.probe());
             crowd.call(&env, &writer, &write).await && crowd.call(&env, &reader, &read).await
         });

@@ -15,8 +15,9 @@ use yakt::env::rt;
 use yakt::node::NodeId;
 use yakt::remote::ClientError;
 
-use super::answers::{FOLLOW, PROPOSE, QUERY, STALE_QUERY, Timeline, UNREADABLE, remote_as};
-use super::program::{Called, Caller, Connect, Program};
+use super::answers::{FOLLOW, QUERY, STALE_QUERY, Timeline, UNREADABLE, remote_as};
+use super::callers::{self, ANONYMOUS};
+use super::program::{Called, Caller, Connect, PROPOSE, Program};
 use super::replay::Replay;
 use super::strategies::Generator;
 use crate::check::exemptions::FAILOVER;
@@ -58,12 +59,39 @@ const TIMER_WAIT_MAX: Duration = Duration::from_mins(1);
 /// forecast covers the time after that.
 const SETTLE_WAIT_MAX: Duration = Duration::from_mins(1);
 
-/// One in this many values is drawn from an earlier state, so that it may name an object that is
-/// gone. That state is at most `AGE_MAX` commands old.
-const EARLIER_EVERY: u32 = 4;
+/// Of this many values, one is drawn from a recent state, and one from any earlier state. So a value
+/// may name an object that is gone, or a token that is stale.
+const EARLIER_EVERY: u32 = 5;
+
+/// A recent state is at most this many commands old.
 const AGE_MAX: usize = 16;
 
 /// An operation in a schedule.
+#[derive(Serialize, Deserialize)]
+struct Planned {
+    #[serde(flatten)]
+    action: Action,
+    /// Without it, the caller is the client's usual one.
+    #[serde(rename = "as", default, skip_serializing_if = "Option::is_none")]
+    caller: Option<String>,
+}
+
+impl Planned {
+    /// `action` with a caller that suits it. That of a seed is drawn together with its value.
+    fn new(action: Action, program: &Program, rng: &mut SeededRng) -> Self {
+        let caller = match &action {
+            Action::Propose(it) | Action::ProposeWithKey(it, _) => {
+                program.draw_caller(rng, PROPOSE, it)
+            }
+            Action::Query(it) | Action::StaleQuery(it) | Action::Follow(it) => {
+                program.draw_caller(rng, QUERY, it)
+            }
+            Action::ProposeFromState(_) | Action::QueryFromState(_) => None,
+        };
+        Self { action, caller }
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Action {
@@ -80,7 +108,7 @@ enum Action {
 
 pub(super) fn proposes(operation: &Operation) -> bool {
     matches!(
-        operation.request(),
+        operation.request::<Planned>().action,
         Action::Propose(_) | Action::ProposeWithKey(..) | Action::ProposeFromState(_)
     )
 }
@@ -88,6 +116,7 @@ pub(super) fn proposes(operation: &Operation) -> bool {
 /// A generator of the operations of one run.
 pub(super) fn operations<'a>(
     rng: &mut SeededRng,
+    program: &'a Program,
     commands: &'a Generator,
     queries: &'a Generator,
 ) -> impl FnMut(&mut SeededRng, u64, NodeId) -> Operation + use<'a> {
@@ -112,7 +141,7 @@ pub(super) fn operations<'a>(
             90..98 => Action::StaleQuery(query),
             _ => Action::Follow(query),
         };
-        Operation::new(pause, node, &action)
+        Operation::new(pause, node, &Planned::new(action, program, rng))
     }
 }
 
@@ -130,6 +159,9 @@ pub(super) struct Crowd {
     pub(super) is_calm: AtomicBool,
 }
 
+/// The node that a client asks first, its name, and whether it reads stale states.
+pub(super) type Route = (NodeId, &'static str, bool);
+
 /// A client, and the name under which the service knows it.
 pub(super) struct Named {
     name: &'static str,
@@ -140,8 +172,10 @@ pub(super) struct Named {
 pub(super) struct Follower {
     number: usize,
     query: Value,
-    /// Its name, and its last answer.
-    last: Mutex<Option<(&'static str, Value)>>,
+    name: &'static str,
+    last: Mutex<Option<Value>>,
+    /// Whether it lacks the role for its query, and has been refused.
+    is_refused: AtomicBool,
 }
 
 impl Follower {
@@ -161,18 +195,18 @@ impl Crowd {
         (0..size).map(|step| http((first + step - 1) % size + 1)).collect()
     }
 
-    /// A client that asks node `first` first. Its name depends on that node, and on its host.
-    fn caller(&self, env: &SimEnv, first: NodeId, is_stale: bool) -> Named {
-        let name = self.program.caller(first + u64::from(env.host().bytes().last().unwrap_or(0)));
+    /// A client that asks node `first` first.
+    fn caller(&self, env: &SimEnv, (first, name, is_stale): Route) -> Named {
         Named { name, remote: (self.connect)(env.clone(), self.addrs(first), name, is_stale) }
     }
 
-    /// The value of `seed` for a recent state.
-    fn draw(&self, generator: &Generator, seed: u32) -> Value {
-        let rng = &mut SeededRng::new(seed.into());
-        let age =
-            if rng.random_ratio(1, EARLIER_EVERY) { rng.random_range(1..=AGE_MAX) } else { 0 };
-        let state = self.judge(|it| it.recent_state(age));
+    /// A value for the present state, or for an earlier one.
+    fn draw(&self, generator: &Generator, rng: &mut SeededRng) -> Value {
+        let state = self.judge(|it| match rng.random_range(0..EARLIER_EVERY) {
+            0 => it.recent_state(rng.random_range(1..=AGE_MAX)),
+            1 => it.past_state(rng),
+            _ => it.recent_state(0),
+        });
         generator.draw_from(&*state, rng)
     }
 
@@ -182,17 +216,18 @@ impl Crowd {
         name: &str,
         request: &Request,
         call: Called<'_>,
-    ) -> Option<Value> {
+    ) -> Result<Value, ClientError> {
         let number = self.cluster.exchanges().begin(env.host(), &remote_as(name), request, nanos());
         let result = call.await;
         self.cluster.exchanges().end(number, None, &as_answer(&result), nanos());
-        result.ok()
+        result
     }
 
-    fn follow(self: Arc<Self>, first: NodeId, query: Value) -> Arc<Follower> {
+    fn follow(self: Arc<Self>, first: NodeId, name: &'static str, query: Value) -> Arc<Follower> {
         let (crowd, mut followers) = (Arc::clone(&self), self.followers.lock());
         let number = followers.back().map_or(1, |last| last.number + 1);
-        let follower = Arc::new(Follower { number, query, last: Mutex::default() });
+        let (last, is_refused) = Default::default();
+        let follower = Arc::new(Follower { number, query, name, last, is_refused });
         followers.push_back(Arc::clone(&follower));
         if followers.len() > FOLLOWERS_MAX
             && let Some(oldest) = followers.pop_front()
@@ -201,13 +236,17 @@ impl Crowd {
         }
         let started = Arc::clone(&follower);
         drop(self.cluster.world().start(&follower.host(), move |env| async move {
-            let Named { name, remote } = crowd.caller(&env, first, false);
+            let Named { remote, .. } = crowd.caller(&env, (first, name, false));
+            let is_allowed = crowd.program.allows(name, FOLLOW, &follower.query);
             let mut answers = remote.follow_json(&follower.query);
             let request = Request::post(FOLLOW, follower.query.clone());
             loop {
                 match crowd.record(&env, name, &request, answers.next_json()).await {
-                    Some(answer) => *follower.last.lock() = Some((name, answer)),
-                    None => rt::sleep::<SimEnv>(ERROR_PAUSE).await,
+                    Ok(answer) => *follower.last.lock() = Some(answer),
+                    Err(error) if !is_allowed && error.code() == Some("forbidden") => {
+                        return follower.is_refused.store(true, Relaxed);
+                    }
+                    Err(_) => rt::sleep::<SimEnv>(ERROR_PAUSE).await,
                 }
             }
         }));
@@ -221,7 +260,7 @@ impl Crowd {
             PROPOSE => caller.remote.propose_json(&body, request.key.as_deref()),
             _ => caller.remote.query_json(&body),
         };
-        self.record(env, caller.name, request, call).await.is_some()
+        self.record(env, caller.name, request, call).await.is_ok()
     }
 
     /// Checks that `Remote` gets a command and a query through. Under faults, any call may fail.
@@ -230,7 +269,7 @@ impl Crowd {
         let requests = [Request { key: None, ..service.write("last") }, service.probe()];
         let (crowd, served) = (Arc::clone(self), Arc::clone(&is_served));
         drop(self.cluster.world().start("last-client", move |env| async move {
-            let caller = crowd.caller(&env, 1, false);
+            let caller = crowd.caller(&env, (1, ANONYMOUS, false));
             for request in &requests {
                 while !crowd.call(&env, &caller, request).await {
                     rt::sleep::<SimEnv>(ERROR_PAUSE).await;
@@ -261,6 +300,7 @@ impl Crowd {
         }
         let followers = self.followers.lock().clone();
         self.inform(followers).await?;
+        self.cluster.watch().coverage().reach_points(self.judge(|it| it.variant_points()));
         self.judge(|it| it.is_ending = true);
         self.call_once_more().await?;
         if exemptions::runs(FAILOVER) { self.check_failover().await } else { Ok(()) }
@@ -284,13 +324,16 @@ impl Crowd {
     async fn inform(&self, followers: VecDeque<Arc<Follower>>) -> Result<(), Violation> {
         let first = self.judge(|it| it.at(nanos()));
         for follower in followers {
-            let Follower { query, last, .. } = &*follower;
+            let Follower { query, name, last, is_refused, .. } = &*follower;
             let is_current = |it: &mut Replay| {
-                let Some((name, last)) = &*last.lock() else { return false };
+                if !self.program.allows(name, FOLLOW, query) {
+                    return is_refused.load(Relaxed);
+                }
+                let Some(last) = &*last.lock() else { return false };
                 (first..=it.at(nanos())).any(|at| it.answers(at, name, query).contains(last))
             };
             let what = || {
-                let last = last.lock().as_ref().map_or("no answer".to_owned(), |it| brief(&it.1));
+                let last = last.lock().as_ref().map_or("no answer".to_owned(), brief);
                 format!("followers: {} stays at {last} for {}", follower.host(), brief(query))
             };
             self.expect(Duration::ZERO, &is_current, &what).await?;
@@ -352,32 +395,41 @@ pub(super) struct Player {
     pub(super) env: SimEnv,
     /// The numbers of this client and of its last operation, both counted from 1.
     pub(super) place: (usize, usize),
-    /// Its `Remote` for each first node, with and without stale reads.
-    pub(super) callers: BTreeMap<(NodeId, bool), Named>,
+    /// Its `Remote` for each route.
+    pub(super) callers: BTreeMap<Route, Named>,
 }
 
 impl Player {
-    /// The action of `operation`, with a value in place of a seed. The trace gets that value, so
-    /// that a shrunk schedule can store it.
-    fn action(&mut self, operation: &Operation) -> Action {
+    /// `operation`, with a value in place of a seed. The trace gets that value, so that a shrunk
+    /// schedule can store it.
+    fn planned(&mut self, operation: &Operation) -> Planned {
         self.place.1 += 1;
-        let crowd = &self.crowd;
-        let action = match operation.request() {
-            Action::ProposeFromState(seed) => Action::Propose(crowd.draw(&crowd.commands, seed)),
-            Action::QueryFromState(seed) => Action::Query(crowd.draw(&crowd.queries, seed)),
-            planned => return planned,
+        let (crowd, planned) = (&self.crowd, operation.request::<Planned>());
+        let (seed, generator, action): (_, _, fn(_) -> _) = match planned.action {
+            Action::ProposeFromState(seed) => (seed, &crowd.commands, Action::Propose),
+            Action::QueryFromState(seed) => (seed, &crowd.queries, Action::Query),
+            _ => return planned,
         };
-        let line = json!([self.place, [[null, action]]]);
+        let rng = &mut SeededRng::new(seed.into());
+        let drawn = Planned::new(action(crowd.draw(generator, rng)), &crowd.program, rng);
+        let line = json!([self.place, [[null, drawn]]]);
         crowd.cluster.world().trace().record(format_args!("{STORED}{line}"));
-        action
+        drawn
     }
 }
 
 impl Session for Player {
     fn play<'a>(&'a mut self, operation: &'a Operation) -> Pinned<'a, ()> {
         Box::pin(async move {
-            let action = self.action(operation);
+            let Planned { action, caller } = self.planned(operation);
             let Self { crowd, env, callers, .. } = self;
+            let usual = operation.node + u64::from(env.host().bytes().last().unwrap_or(0));
+            let name = caller.map_or(crowd.program.caller(usual), |name| {
+                let known = callers::ALL.into_iter().find(|it| *it == name);
+                known.unwrap_or_else(|| {
+                    panic!("the caller {name:?} is not one of {:?}", callers::ALL)
+                })
+            });
             let Program { read_command, read_query, .. } = crowd.program;
             // A kept schedule may lack fields that the service has gained since.
             let (path, body, key) = match action {
@@ -387,7 +439,7 @@ impl Session for Player {
                 Action::StaleQuery(it) => (STALE_QUERY, read_query(&it), None),
                 Action::Follow(it) => (FOLLOW, read_query(&it), None),
                 Action::ProposeFromState(_) | Action::QueryFromState(_) => {
-                    unreachable!("`action` has drawn the value")
+                    unreachable!("`planned` has drawn the value")
                 }
             };
             let body = body.unwrap_or_else(|it| {
@@ -399,10 +451,10 @@ impl Session for Player {
                 return crowd.cluster.watch().report(Violation::safety(what));
             }
             if path == FOLLOW {
-                return drop(Arc::clone(crowd).follow(operation.node, body));
+                return drop(Arc::clone(crowd).follow(operation.node, name, body));
             }
-            let caller = callers.entry((operation.node, path == STALE_QUERY));
-            let caller = caller.or_insert_with_key(|&(node, stale)| crowd.caller(env, node, stale));
+            let caller = callers.entry((operation.node, name, path == STALE_QUERY));
+            let caller = caller.or_insert_with_key(|route| crowd.caller(env, *route));
             crowd.call(env, caller, &Request { key, ..Request::post(path, body) }).await;
         })
     }

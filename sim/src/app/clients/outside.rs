@@ -127,7 +127,9 @@ impl Crowd {
     fn note_refusal(&self, view: &dyn EventView, last: EventPosition, error: &ClientError) {
         let code = error.code().map_or_else(|| error.to_string(), str::to_owned);
         self.cluster.world().trace().record(format_args!("events after {last}: {code}"));
-        if code == "unknown_endpoint" && OLD_PROGRAM.excuses(self.judge(|it| it.is_mixed)) {
+        // Only an admin learns that a path has no route.
+        let lacks_route = code == "unknown_endpoint" || code == "forbidden";
+        if lacks_route && OLD_PROGRAM.excuses(self.judge(|it| it.is_mixed)) {
             return;
         }
         self.check(|it| it.publications.check_refusal(last, &code));

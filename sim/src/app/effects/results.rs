@@ -8,6 +8,7 @@ use yakt::app::EffectId;
 use yakt::machine::Proposal;
 
 use super::EffectView;
+use crate::app::difference;
 use crate::app::mistake::{Cause, Checked};
 use crate::app::replica::{Shared, unreadable};
 use crate::check::linear::brief;
@@ -58,17 +59,9 @@ fn try_result(view: &dyn EffectView, encode: Encode, state: &Shared, id: EffectI
     check_losses(view, (state, &once), Some(&result))?;
     let twice = apply(&once)?;
     if twice.differs_from(&*once) {
-        let (once, twice) = differing_ends(&once.show(), &twice.show());
-        let evidence = format!("result: {}\nonce:   {once}\ntwice:  {twice}", brief(&result));
+        let states = difference::of_states(["once", "twice"], [&*once, &*twice]);
+        let evidence = format!("result: {}\n{states}", brief(&result));
         return Err(Cause::ResultTwice.shown_by(evidence));
     }
     Ok(())
-}
-
-/// Both texts, from the field in which they first differ.
-fn differing_ends(one: &str, other: &str) -> (String, String) {
-    let common = one.bytes().zip(other.bytes()).take_while(|(one, other)| one == other).count();
-    let start = one.as_bytes()[..common].iter().rposition(|byte| *byte == b',');
-    let end = |text: &str| brief(start.map_or(text.to_owned(), |at| format!("…{}", &text[at..])));
-    (end(one), end(other))
 }

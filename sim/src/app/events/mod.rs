@@ -12,7 +12,7 @@ use yakt::internal::machine::Inspect;
 use yakt::node::Node;
 use yakt::remote::{ClientError, Subscription};
 
-use super::callers::{ANONYMOUS, id_of, remote};
+use super::callers::{ANONYMOUS, id_of, remote, role_of};
 use super::mistake::{Checked, Mistake, guarded};
 use super::values::{received, sent};
 use crate::check::judge::machine;
@@ -60,7 +60,8 @@ impl<A: Events> EventView for EventsOf<A> {
     fn after(&self, state: &dyn Inspect, count: u64, caller: &str) -> Checked<Vec<Published>> {
         let new = machine::<A>(state).events().iter().filter(|(it, _)| it.number() > count);
         new.map(|(position, event)| {
-            let is_shown = guarded("`may_see`", || is_shown::<A>(&id_of(caller), event))?;
+            let is_shown =
+                guarded("`may_see`", || is_shown::<A>(&id_of(allowed::<A>(caller)), event))?;
             // Without a rule, the subscriber becomes an admin.
             Ok((position, Some(received(event)?).filter(|_| is_shown != Some(false))))
         })
@@ -74,10 +75,15 @@ impl<A: Events> EventView for EventsOf<A> {
 
     fn subscribe(&self, client: Subscriber<'_>, after: EventPosition) -> Box<dyn EventStream> {
         let (env, addrs, name) = client;
-        let [own, of_admin] = [name, ANONYMOUS]
+        let [own, of_admin] = [allowed::<A>(name), ANONYMOUS]
             .map(|name| remote::<A>(env.clone(), addrs.clone(), name).events(Some(after)));
         Box::new(Streams { own, of_admin: Some(of_admin) })
     }
+}
+
+/// `caller`, or an admin if it lacks the role for a stream.
+fn allowed<A: Events>(caller: &str) -> &str {
+    if role_of(caller).meets(A::EVENTS_NEED) { caller } else { ANONYMOUS }
 }
 
 /// A stream, and the one that replaces it if the service shows its events only to admins.
@@ -90,8 +96,8 @@ impl<A: Events> EventStream for Streams<A> {
     fn next_json(&mut self) -> Pinned<'_, Result<(EventPosition, Value), ClientError>> {
         Box::pin(async move {
             let mut next = self.own.next().await;
-            let is_forbidden = next.as_ref().is_err_and(|it| it.code() == Some("forbidden"));
-            if let Some(of_admin) = self.of_admin.take_if(|_| is_forbidden) {
+            let lacks_rule = next.as_ref().is_err_and(|it| it.to_string().contains("may_see"));
+            if let Some(of_admin) = self.of_admin.take_if(|_| lacks_rule) {
                 self.own = of_admin;
                 next = self.own.next().await;
             }
