@@ -12,7 +12,7 @@ use yakt::internal::machine::Inspect;
 use yakt::internal::raft::observe::Step;
 use yakt::internal::raft::{EntryId, LogEntry, Reply};
 use yakt::machine::{
-    Applied, CLOCK_MAX_MICROS, IDEMPOTENCY_RETENTION, Outcome, Proposal, Timestamp,
+    Applied, CLOCK_MAX_MICROS, IDEMPOTENCY_RETENTION, IdempotencyKey, Outcome, Proposal, Timestamp,
 };
 use yakt::node::NodeId;
 
@@ -421,7 +421,7 @@ impl Replay {
         }
         let command = match &entry.payload {
             EntryPayload::Normal(it) => {
-                story::named(own, &it.0, it.0.key.as_ref().map(|it| it.key()))
+                story::named(own, &it.0, it.0.key.as_ref().map(IdempotencyKey::key))
             }
             _ => None,
         };

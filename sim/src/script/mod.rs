@@ -98,6 +98,10 @@ impl<A: App> Sim<A> {
 
     /// The same cluster, as the caller `name` sees it. The nodes check its `role`, as nodes with
     /// authentication do. Without this call, the script is `anonymous`, with the role `admin`.
+    ///
+    /// # Panics
+    ///
+    /// If `name` is empty, has control characters, or begins or ends with a space.
     #[must_use]
     #[track_caller]
     pub fn caller(&self, name: &str, role: AccessRole) -> Self {
