@@ -110,7 +110,8 @@ mod tests {
 
     #[test]
     fn a_shifted_list_hides_no_other_field() {
-        let state = |first: u64| json!({ "log": Vec::from_iter(first..first + 99), "sum": first });
+        let state =
+            |first: u64| json!({ "log": (first..first + 99).collect::<Vec<_>>(), "sum": first });
         let lines = lines(&state(0), &state(1));
         assert_eq!(lines[5..], ["log: 94 more differences", "sum: 0 → 1"]);
     }
