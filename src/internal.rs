@@ -63,6 +63,11 @@ pub mod raft {
     };
 }
 
+#[cfg(feature = "http")]
+pub mod recovery {
+    pub use crate::recovery::report::{AskedNode, Excerpt, RecordedCommand, Report};
+}
+
 pub mod transport {
     pub use crate::transport::Transport;
     #[cfg(feature = "authority")]

@@ -9,7 +9,7 @@ use tokio::runtime::Builder;
 
 use super::{
     Failure, cert, common, config, enforce, exit, health, key, members, memory, node, owner, print,
-    recovery, status, tokens, up,
+    recovery, report, status, tokens, up,
 };
 use crate::config::{Layers, Setting};
 use crate::env::{note_place, panics_are_caught};
@@ -22,9 +22,7 @@ use crate::program_name::PROGRAM;
 const SNAPSHOT_NICENESS: i32 = 10;
 
 /// A whole program: its extensions of the general commands, and its further commands.
-pub(super) trait Commands:
-    node::Extension + health::Extension + recovery::Extension
-{
+pub(super) trait Commands: node::Extension + health::Extension + report::Extension {
     type Up: up::Extension;
     type Cert: cert::Extension;
     type Further: Subcommand;
@@ -59,6 +57,7 @@ enum Command<S: Commands> {
     Upgrade(members::UpgradeArgs),
     Skip(members::SkipArgs),
     Dismiss(members::DismissArgs),
+    Report(report::Args<S::ReportFlags>),
     Backup(recovery::backup::Args),
     Restore(recovery::restore::Args),
     Recover(recovery::recover::Args),
@@ -143,6 +142,7 @@ impl Parsed {
             Command::Promote(args) => members::promote(args).await,
             Command::Transfer(args) => members::transfer(args).await,
             Command::Upgrade(args) => members::upgrade(args).await,
+            Command::Report(args) => report::run::<S>(args).await,
             Command::Backup(args) => recovery::backup::run::<S>(args).await,
             Command::Restore(args) => recovery::restore::run::<S>(args).await,
             Command::Recover(args) => recovery::recover::run::<S>(args).await,

@@ -10,6 +10,7 @@
 //! | `remove`, `promote`, `transfer` | changes the members or the leader |
 //! | `upgrade` | activates the newest version |
 //! | `backup`, `restore` | copies the state of a cluster, and founds a cluster from the copy |
+//! | `report` | writes one file about an incident |
 //! | `inspect`, `recover` | verifies a stopped node, and makes it the only voter |
 //! | `completions` | prints a script that completes commands in a shell |
 //!
@@ -48,6 +49,7 @@ mod program;
 mod quota;
 mod recovery;
 mod remote;
+mod report;
 mod signals;
 mod status;
 mod table;

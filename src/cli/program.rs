@@ -15,6 +15,7 @@ use utoipa::ToSchema;
 use utoipa::openapi::OpenApi;
 
 use super::command::{self, Commands, Parsed};
+use super::report;
 use super::{Failure, Service, calls, handler, health, help, node, print, recovery, remote};
 use crate::access::AccessRole;
 use crate::app::{self, App, Effects, Events};
@@ -365,6 +366,15 @@ impl<A: App> health::Extension for Of<A> {}
 
 impl<A: App> recovery::Extension for Of<A> {
     type InspectFlags = ();
+}
+
+impl<A: App> report::Extension for Of<A> {
+    type ReportFlags = report::ServiceFlags;
+    type Redaction = report::Unredacted<Self>;
+
+    fn has_state(flags: &report::ServiceFlags) -> bool {
+        flags.with_state
+    }
 }
 
 impl<A: App> Commands for Of<A> {

@@ -20,6 +20,7 @@ use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
+use super::recent::RecentLines;
 use crate::program_name::PROGRAM;
 
 /// The bytes that may wait to be written: about 50,000 lines.
@@ -118,10 +119,15 @@ impl Log {
             tracing_subscriber::fmt().with_max_level(LevelFilter::TRACE).with_writer(log.clone());
         let was_free = tracing::dispatcher::get_default(tracing::Dispatch::is::<NoSubscriber>);
         let started = match format {
-            LogFormat::Text => {
-                lines.with_ansi(has_colors(&io::stderr())).finish().with(filter).try_init()
+            LogFormat::Text => lines
+                .with_ansi(has_colors(&io::stderr()))
+                .finish()
+                .with(RecentLines)
+                .with(filter)
+                .try_init(),
+            LogFormat::Json => {
+                lines.json().flatten_event(true).finish().with(RecentLines).with(filter).try_init()
             }
-            LogFormat::Json => lines.json().flatten_event(true).finish().with(filter).try_init(),
         };
         // The only other error is that the program has its own logger for the crate `log`.
         if !was_free {

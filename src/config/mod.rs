@@ -36,6 +36,7 @@ mod file;
 mod flags;
 mod layers;
 mod log;
+mod recent;
 mod units;
 
 pub use self::addr::Addr;

@@ -29,6 +29,7 @@ use super::fields::Reading;
 use super::instance::{Instance, instance};
 use super::problem::Problem;
 use super::ready_limit::ready_limit;
+use super::report;
 use super::tokens;
 use super::validation::{self, Validation, WITHOUT_BODY};
 use crate::env::Env;
@@ -38,7 +39,7 @@ use crate::node::{ClusterStatus, Download, Node, SeenElection};
 /// The description of these endpoints.
 #[derive(OpenApi)]
 #[openapi(
-    paths(status, cluster_watch::watch, remove, promote, dismiss, transfer, snapshot, upgrade, skip, backup, healthy, ready,
+    paths(status, cluster_watch::watch, remove, promote, dismiss, transfer, snapshot, upgrade, skip, backup, report::show, report::data, healthy, ready,
         elections, tokens::caller, tokens::list, tokens::add, tokens::revoke, tokens::resume,
         checks::show, checks::enforce),
     components(schemas(Problem)),
@@ -89,6 +90,8 @@ pub(super) fn cluster_routes<E: Env, M: Machine>() -> Vec<(&'static str, MethodR
         ("/cluster/upgrade", post(upgrade::<E, M>)),
         ("/cluster/skip", post(skip::<E, M>)),
         ("/cluster/backup", get(backup::<E, M>)),
+        ("/cluster/report", get(report::show::<E, M>)),
+        ("/cluster/report/data", get(report::data::<E, M>)),
         ("/cluster/caller", get(tokens::caller::<E, M>)),
         ("/cluster/tokens", get(tokens::list::<E, M>).post(tokens::add::<E, M>)),
         ("/cluster/tokens/{name}", delete(tokens::revoke::<E, M>)),

@@ -86,6 +86,7 @@ mod problem;
 pub(crate) mod query;
 mod ready_limit;
 mod rebinding;
+mod report;
 pub(crate) mod server;
 pub(crate) mod sharing;
 mod slots;

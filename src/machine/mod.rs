@@ -58,6 +58,7 @@ mod active;
 mod attribution;
 pub(crate) mod caller;
 pub(crate) mod command;
+mod credentials;
 pub(crate) mod evidence;
 pub(crate) mod examination;
 mod extension;

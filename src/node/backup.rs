@@ -31,6 +31,10 @@ struct Held {
     _permit: OwnedSemaphorePermit,
 }
 
+pub(super) fn held(bytes: Vec<u8>, permit: OwnedSemaphorePermit) -> Bytes {
+    Bytes::from_owner(Held { bytes, _permit: permit })
+}
+
 impl AsRef<[u8]> for Held {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
@@ -65,9 +69,7 @@ impl<E: Env> Member<E> {
             BackupError::Failed(flaw.to_string())
         })?;
         Ok(match prepared {
-            Prepared::Whole(bytes) => {
-                Download::Whole(Bytes::from_owner(Held { bytes, _permit: permit }))
-            }
+            Prepared::Whole(bytes) => Download::Whole(held(bytes, permit)),
             Prepared::Streamed(len, write) => Download::Streamed(len, self.stream(write, permit)),
         })
     }

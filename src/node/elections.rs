@@ -42,6 +42,11 @@ pub(crate) struct SeenElection {
 pub(super) struct Elections(Mutex<VecDeque<SeenElection>>);
 
 impl Elections {
+    /// The terms after `term`, the oldest first.
+    pub(super) fn since(&self, term: Term) -> Vec<SeenElection> {
+        self.0.lock().iter().filter(|seen| seen.term > term).copied().collect()
+    }
+
     /// Notes that the node's vote in `term` is for `node`, which `has_won` or is a candidate.
     pub(super) fn note(&self, term: Term, node: NodeId, has_won: bool, now: Timestamp) {
         let mut seen = self.0.lock();

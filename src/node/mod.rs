@@ -40,6 +40,7 @@
 //! | `protection/`, `safeguards` | which ports may be open, and what the cluster remembers of its security |
 //! | `tokens`, `warrant` | the tokens of HTTP clients, and the right to make a change |
 //! | `status`, `status_updates`, `readiness`, `problems`, `metrics` | the condition of the node and its cluster |
+//! | `report`, `timeline/`, `log_lines` | the node's part of a report, and its rare events |
 //! | `timing` | durations that depend on each other |
 
 use std::marker::PhantomData;
@@ -68,6 +69,7 @@ mod gathering;
 mod guards;
 mod leadership;
 mod ledger;
+mod log_lines;
 mod machine_type;
 mod member;
 mod membership;
@@ -82,6 +84,7 @@ pub(crate) mod protection;
 mod quota;
 mod read;
 mod readiness;
+mod report;
 mod requests;
 mod rivalry;
 mod run;
@@ -92,12 +95,14 @@ mod snapshot;
 mod start;
 mod status;
 mod status_updates;
+mod timeline;
 mod timing;
 #[cfg(feature = "http")]
 pub(crate) mod tokens;
 mod versions;
 pub(crate) mod warrant;
 
+pub(crate) use self::internal::{LogLine, NodeEvent, NodeReport};
 pub use crate::raft::config::RaftOptions;
 pub use crate::raft::{
     AppliedState, Breach, ClusterClock, Incompatible, NodeId, OpenError, Term, TermIndex,
@@ -118,6 +123,7 @@ use member::{AnyImageRef, AppliedStateRef, Member};
 pub use options::{ConnectionLimits, NodeOptions};
 pub(crate) use options::{HTTP_CONNECTIONS_MAX, QUOTA_BYTES};
 pub use read::Consistency;
+pub(crate) use report::{STORED_BYTES_MAX, StoredData, StoredId};
 use requests::InProgress;
 use service::ServiceSlot;
 pub use service::{LeaderService, ServiceFuture};
@@ -132,6 +138,9 @@ pub(crate) use tokens::{TOKEN_PREFIX, TokenError, random_token};
 
 /// The items that `yakt::internal` offers too.
 pub(crate) mod internal {
+    pub use super::log_lines::LogLine;
+    pub use super::report::{NodeReport, ReportedSettings};
+    pub use super::timeline::{NodeEvent, TimedEvent};
     pub use super::timing::CLOCK_LEAD_MAX;
 }
 

@@ -61,7 +61,7 @@ impl<E: Env> AnyNode<E> {
             tracing::warn!("strangers can use {ports}; see docs/operations/secure.md");
         }
         assert!(self.parts.member.set(member.clone()).is_ok(), "a node runs once");
-        member.run_unrivalled(listener).await
+        member.with_timeline(member.run_unrivalled(listener)).await
     }
 }
 

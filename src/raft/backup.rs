@@ -19,7 +19,7 @@ use super::{checksum, wire};
 use crate::codec::{self, DecodeError, Parts};
 use crate::env::catch_bug;
 use crate::machine::examination::{StateCopy, StateFlaw};
-use crate::machine::{Machine, Version};
+use crate::machine::{Machine, Replicated, Version};
 use crate::probe::buggify;
 
 const MAGIC: &[u8; 8] = b"YAKtBack";
@@ -130,6 +130,17 @@ pub(crate) fn prepare<M: Machine>(
         }
     };
     Ok(Prepared::Streamed(len, Box::new(write)))
+}
+
+/// The backup of `state`, which ends at `last`. It names no members, and demands no security.
+pub(crate) fn bare<M: Machine>(
+    cluster: Uuid,
+    last: EntryId,
+    state: &Replicated<M>,
+) -> Result<Vec<u8>, String> {
+    let header =
+        Header { cluster, last, members: openraft::Membership::default(), safeguards: None };
+    state.copy().and_then(|copy| encode(&header, copy)).map_err(|flaw| flaw.to_string())
 }
 
 /// The bytes before the state, with a length of 0.

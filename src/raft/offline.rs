@@ -162,11 +162,11 @@ impl<E: Env> Directory<E> {
     }
 
     /// Writes a new cluster with the state `snapshot`, which ends at `last`, into a directory that
-    /// [is free](Self::is_free).
+    /// [is free](Self::is_free). Without a `permanent_id`, a tick replaces [`Label::Resume`].
     pub(crate) fn restore(
         &self,
         (last, snapshot): (EntryId, &[u8]),
-        permanent_id: Uuid,
+        permanent_id: Option<Uuid>,
         fresh: Fresh,
         origin: &Origin,
     ) -> Result<(), OpenError> {
@@ -201,7 +201,7 @@ impl<E: Env> Directory<E> {
         let voted = contents.log.vote.map_or(0, |vote| vote.leader_id.term);
         let is_snapshot = contents.log.snapshot == Some(last);
         let end = End { last, term: voted.max(last.leader_id.term), is_snapshot };
-        self.resume((&database, secret), &claimed, end, contents.identity.cluster, fresh)
+        self.resume((&database, secret), &claimed, end, Some(contents.identity.cluster), fresh)
     }
 
     /// Forgets the results that the node has stored.
@@ -221,12 +221,12 @@ impl<E: Env> Directory<E> {
         (database, secret): (&Database, u64),
         claimed: &E::Disk,
         end: End,
-        permanent_id: Uuid,
+        permanent_id: Option<Uuid>,
         fresh: Fresh,
     ) -> Result<(), OpenError> {
         fresh.safeguards.write(database)?;
         let (term, index) = (end.term + 1, end.last.index);
-        let command = Some(Label::Resume { permanent_id }.encode());
+        let command = permanent_id.map(|permanent_id| Label::Resume { permanent_id }.encode());
         let resume = SharedProposal(Proposal { clock: fresh.clock, key: None, command }.into());
         let members = alone(end.last, fresh)?.membership().clone();
         let entries = [(1, Payload::Membership(members)), (2, Payload::Normal(resume))].map(

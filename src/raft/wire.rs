@@ -46,11 +46,11 @@ pub fn encode(value: &impl Wire) -> Vec<u8> {
     codec::encode_versioned(&value.to_form())
 }
 
-pub(super) fn serialize<S: Serializer>(value: &impl Wire, to: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn serialize<S: Serializer>(value: &impl Wire, to: S) -> Result<S::Ok, S::Error> {
     value.to_form().serialize(to)
 }
 
-pub(super) fn deserialize<'de, T: Wire, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
+pub(crate) fn deserialize<'de, T: Wire, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
     T::of_form(T::Form::deserialize(from)?).map_err(serde::de::Error::custom)
 }
 

@@ -83,6 +83,12 @@ impl Backup {
         self.safeguards.is_secured()
     }
 
+    /// The last entry, and the bytes of the state.
+    #[cfg(feature = "http")]
+    pub(super) fn contents(&self) -> (EntryId, Bytes) {
+        (self.last, self.state.clone())
+    }
+
     /// The origin of the backup.
     pub const fn summary(&self) -> &Summary {
         &self.summary
@@ -137,10 +143,59 @@ impl Backup {
                 Origin { is_restored: true, ..origin(fresh, &this.summary, Origin::default()) };
             Ok(directory.restore(
                 (this.last, &this.state),
-                this.summary.permanent_id,
+                Some(this.summary.permanent_id),
                 fresh,
                 &origin,
             )?)
+        })
+        .await
+    }
+}
+
+/// The start of a simulated cluster.
+#[cfg(feature = "inspect")]
+impl Backup {
+    /// This backup without tokens, idempotency keys and evidence, after `change` of the machine. It
+    /// ends at index 1, so that checkers can keep a list of all entries.
+    ///
+    /// # Errors
+    ///
+    /// The reason why the machine `M` cannot read or write the state.
+    pub fn without_credentials<M: Machine>(
+        &self,
+        change: impl FnOnce(&mut M),
+    ) -> Result<Self, String> {
+        let state = self.state::<M>().map_err(|error| error.to_string())?;
+        let bytes = backup::bare(
+            self.summary.cluster_id,
+            EntryId::new_term_index(self.summary.last.term, 1),
+            &state.without_credentials(change),
+        )?;
+        Self::read(bytes).map_err(|error| error.to_string())
+    }
+
+    /// The length of the encoded state.
+    pub fn state_len(&self) -> usize {
+        self.state.len()
+    }
+
+    /// Like [`restore`](Self::restore), but the machine learns of no loss, and the node needs no
+    /// security. So the commands that followed the state still apply to it.
+    ///
+    /// # Errors
+    ///
+    /// When the disk fails.
+    pub async fn reenact<E: Env>(
+        &self,
+        env: &E,
+        dir: &Path,
+        node: NodeId,
+    ) -> Result<(), RecoveryError> {
+        let (directory, fresh) =
+            (Directory::new(env, dir), fresh(env, node, Safeguards::default()));
+        let (this, origin) = (self.clone(), Origin::default());
+        blocking(env, move || {
+            Ok(directory.restore((this.last, &this.state), None, fresh, &origin)?)
         })
         .await
     }

@@ -43,6 +43,12 @@ use crate::raft::storage::{Identity, Origin, Safeguards};
 use crate::raft::{Incompatible, NodeId, OpenError};
 
 mod backup;
+#[cfg(feature = "http")]
+pub(crate) mod excerpt;
+#[cfg(feature = "http")]
+pub(crate) mod redact;
+#[cfg(feature = "http")]
+pub(crate) mod report;
 mod summary;
 mod survivor;
 mod trial;

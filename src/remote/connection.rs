@@ -39,7 +39,7 @@ impl SendError {
     }
 
     /// The error of a request to the node at `addr`.
-    pub(super) fn of_request(&self, addr: &str, is_change: bool) -> ClientError {
+    pub(crate) fn of_request(&self, addr: &str, is_change: bool) -> ClientError {
         let reason = format!("{addr}: {self}");
         match self {
             Self::Untrusted(_) => ClientError::Untrusted(reason),

@@ -220,3 +220,18 @@ fn only_its_own_service_uses_a_cluster_a_backup_or_a_directory() {
         stop(node);
     }
 }
+
+#[test]
+fn a_report_has_the_state_only_on_request() {
+    let site = Site::new();
+    let _node = site.node(1, "");
+    site.prints(r#"tally propose '{"Add": {"name": "PLANTED", "amount": 2}}' --key PRIVATE"#, "2");
+    let read = |name| std::fs::read_to_string(site.directory.path().join(name)).expect("a report");
+    site.expect("tally report", 0, "--with-state adds them");
+    let plain: serde_json::Value = serde_json::from_str(&read("report.json")).expect("JSON");
+    assert!(plain["data"].is_null() && plain["nodes"][0]["report"]["events"][0].is_object());
+    assert!(!read("report.json").contains("PLANTED"));
+
+    site.expect("tally report whole.json --with-state", 0, "WITH EVERY SECRET");
+    assert!(read("whole.json").contains("PLANTED") && !read("whole.json").contains("PRIVATE"));
+}

@@ -16,6 +16,7 @@ const OPERATIONS: &str = concat!(
     include_str!("../../docs/operations/members.md"),
     include_str!("../../docs/operations/monitor.md"),
     include_str!("../../docs/operations/recover.md"),
+    include_str!("../../docs/operations/report.md"),
     include_str!("../../docs/operations/rivals.md"),
     include_str!("../../docs/operations/secure.md"),
     include_str!("../../docs/operations/start.md"),
@@ -104,8 +105,7 @@ pub(crate) fn inspect(cluster: &Cluster, path: &str) -> Value {
 fn every_marked_block_has_a_test() {
     let mut marks = blocks::marks(OPERATIONS);
     marks.retain(|mark| !mark.is_empty());
-    let tested =
-        "credentials revocation renewal enforce backup restore recover upgrade inspect history";
+    let tested = "credentials revocation renewal enforce backup restore recover upgrade inspect history report";
     let mut tested: Vec<_> = tested.split(' ').map(|name| format!("test: {name}")).collect();
     tested.sort_unstable();
     marks.sort_unstable();

@@ -33,6 +33,7 @@ mod kafka;
 mod metadata;
 mod node;
 mod recovery;
+mod report;
 mod up;
 
 /// Phrases in the help of the general commands, and their replacements in `yakt`.

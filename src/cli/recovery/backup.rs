@@ -32,7 +32,7 @@ pub(in crate::cli) async fn run<S: Service>(
     Args { file, remote, force }: Args,
 ) -> Result<(), Failure> {
     let name = named(&file, "standard output");
-    let mut target = Target::open(&file, force).map_err(|error| about(name, error))?;
+    let mut target = Target::open(&file, force, "backup").map_err(|error| about(name, error))?;
     let style = ProgressStyle::with_template("{wide_bar} {bytes} of {total_bytes}, {eta} left")?;
     let bar = ProgressBar::no_length().with_style(style);
     let show = |received, total| {

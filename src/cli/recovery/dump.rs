@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::json;
 
 use super::json::Json;
-use super::{Extension, about, read_backup, read_survivor};
+use super::{Extension, about, read_state, read_survivor};
 use crate::cli::{Failure, print};
 use crate::env::catch_bug;
 use crate::machine::caller::Source;
@@ -51,7 +51,7 @@ impl DumpFlags {
             }
             (survivor.earliest()..=survivor.summary().last.index, state)
         } else {
-            let backup = read_backup(path)?;
+            let backup = read_state(path, true)?;
             let last = backup.summary().last.index;
             (last..=last, backup.state())
         };

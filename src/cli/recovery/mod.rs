@@ -10,6 +10,7 @@ use crate::machine::{Machine, Replicated, Version};
 use crate::machine::{Proposal, Timestamp};
 use crate::program_name::PROGRAM;
 use crate::raft::Incompatible;
+use crate::recovery::report::Report;
 use crate::recovery::{Backup, RecoveryError, Summary, Survivor};
 
 pub(super) mod backup;
@@ -18,7 +19,7 @@ pub(super) mod inspect;
 pub(super) mod json;
 pub(super) mod recover;
 pub(super) mod restore;
-mod target;
+pub(super) mod target;
 pub(super) mod trial;
 
 /// In place of a file, this name means standard input or standard output.
@@ -113,10 +114,23 @@ pub(super) fn about(path: &Path, error: impl Display) -> Failure {
 }
 
 pub(super) fn read_backup(file: &Path) -> Result<Backup, Failure> {
+    read_state(file, false)
+}
+
+/// Reads a backup, or the state in a report if that is allowed.
+fn read_state(file: &Path, allows_report: bool) -> Result<Backup, Failure> {
     let name = named(file, "standard input");
     let bytes =
         if file.as_os_str() == STANDARD_STREAM { read_input() } else { std::fs::read(file) };
-    Backup::read(bytes.map_err(|error| about(name, error))?).map_err(|error| about(name, error))
+    let mut bytes = bytes::Bytes::from(bytes.map_err(|error| about(name, error))?);
+    if let Some(Ok(report)) = Report::begins(&bytes).then(|| Report::read(&bytes)) {
+        if !allows_report {
+            let text = "this is a report, not a backup; `inspect --state` prints the state in it";
+            return Err(about(name, text));
+        }
+        bytes = report.data.ok_or_else(|| about(name, "this report has no state"))?.state;
+    }
+    Backup::read(bytes).map_err(|error| about(name, error))
 }
 
 fn read_input() -> io::Result<Vec<u8>> {

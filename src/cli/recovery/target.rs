@@ -1,4 +1,4 @@
-//! The file or the stream to which a backup is written.
+//! The file or the stream to which a backup or a report is written.
 
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, IsTerminal, Write};
@@ -16,7 +16,7 @@ use crate::codec::Encoded;
 /// A written file is read in pieces of this many bytes.
 const PIECE_BYTES: usize = 1 << 20;
 
-pub(super) enum Target {
+pub(in crate::cli) enum Target {
     /// A file, which appears only when it is complete.
     File(PathBuf),
     /// Standard output, a pipe or a device.
@@ -24,11 +24,11 @@ pub(super) enum Target {
 }
 
 impl Target {
-    /// Checks `path` before the download. `force` allows an existing file.
-    pub(super) fn open(path: &Path, force: bool) -> io::Result<Self> {
+    /// Checks `path` before the download. `force` allows an existing file. `noun` names the content.
+    pub(in crate::cli) fn open(path: &Path, force: bool, noun: &str) -> io::Result<Self> {
         let output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
         if path.as_os_str() == STANDARD_STREAM {
-            return Self::stream(output);
+            return Self::stream(output, noun);
         }
         let found = match fs::metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -39,9 +39,9 @@ impl Target {
         let id = |file: &Metadata| (file.dev(), file.ino());
         // `/dev/stdout` is a link, which may lead to a regular file or to a socket.
         if path.is_symlink() && id(&found) == id(&output.metadata()?) {
-            Self::stream(output)
+            Self::stream(output, noun)
         } else if found.file_type().is_fifo() || found.file_type().is_char_device() {
-            Self::stream(OpenOptions::new().write(true).open(path)?)
+            Self::stream(OpenOptions::new().write(true).open(path)?, noun)
         } else if !found.is_file() {
             Err(io::Error::other("this is not a regular file"))
         } else if !force {
@@ -54,11 +54,11 @@ impl Target {
         }
     }
 
-    fn stream(stream: File) -> io::Result<Self> {
+    fn stream(stream: File, noun: &str) -> io::Result<Self> {
         if stream.is_terminal() {
-            return Err(io::Error::other(
-                "a backup is not written to a terminal; use a pipe or a file",
-            ));
+            return Err(io::Error::other(format!(
+                "a {noun} is not written to a terminal; use a pipe or a file"
+            )));
         }
         conceal(&stream)?;
         Ok(Self::Stream(stream))
@@ -66,7 +66,7 @@ impl Target {
 
     /// Writes `bytes`, if `check` accepts their part `state`. A file is checked from the disk, so
     /// that the bytes and the decoded state are not in memory together.
-    pub(super) fn write(
+    pub(in crate::cli) fn write(
         &mut self,
         bytes: Bytes,
         state: Range<usize>,

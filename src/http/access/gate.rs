@@ -96,6 +96,10 @@ impl<E: Env> Gate<E> {
             self.answer_unchecked(inner, request).await
         };
         routes.record(&method, route, answer.status(), rt::now::<E>() - begun);
+        // A search that finds nothing is no refusal.
+        if answer.status().as_u16() >= 400 && answer.status().as_u16() != 404 {
+            node.note_refusal(route, answer.status().as_u16());
+        }
         Ok(answer)
     }
 

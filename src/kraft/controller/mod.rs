@@ -347,6 +347,7 @@ impl<E: Env> Controller<E> {
                 if node.propose_in(term, &fence, CHANGE_LIMIT).await.is_ok() {
                     let broker = broker.broker_id;
                     tracing::info!(%broker, "fenced a broker that was silent for {timeout:?}");
+                    node.note_event(crate::node::NodeEvent::Fencing { broker: broker.get() });
                 }
             }
         }

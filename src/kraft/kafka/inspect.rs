@@ -100,3 +100,27 @@ pub fn without_jobs(state: &State) -> State {
 pub fn phase(state: &State) -> Phase {
     state.phase()
 }
+
+/// Replaces the secrets in `state`, and forgets its history, as a report does.
+pub fn redact(state: &mut State) {
+    use crate::recovery::{excerpt::Redaction, redact::Redactor};
+    State::state(state, &mut Redactor::default());
+}
+
+/// Sends a heartbeat for each active broker with a session, in Kafka mode too. It claims no
+/// progress, so it unfences none of them.
+pub async fn keep_sessions<E: crate::env::Env>(node: &crate::node::Node<E, State>) {
+    use crate::kraft::{api::HeartbeatRequest, controller, metadata::Incarnation};
+    let Some(image) = node.image() else { return };
+    let brokers = image.state.brokers().map(|it| &it.fields);
+    let beats = brokers.filter(|it| it.is_active() && it.session_timeout_ms.is_some()).map(|it| {
+        let broker = Incarnation { broker_id: it.broker_id, broker_epoch: it.broker_epoch };
+        let beat = HeartbeatRequest {
+            metadata_offset: Some(it.broker_epoch),
+            ..HeartbeatRequest::new(broker)
+        };
+        controller::kafka_heartbeat(node, beat, std::time::Duration::from_millis(500))
+    });
+    // A broker repeats a heartbeat that has failed, and so does the caller.
+    futures_util::future::join_all(beats.collect::<Vec<_>>()).await;
+}

@@ -40,6 +40,7 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `redact` | the state, the commands and the history without secrets |
 //! | `machine` | the implementation of `Machine` |
 //! | `size` | the size of the state, for the quota |
 //! | `view` | snapshots, diffs, lists, and batches for watchers |
@@ -69,6 +70,7 @@ mod machine;
 mod migrate;
 mod random;
 mod record;
+mod redact;
 mod rejection;
 pub(crate) mod security;
 mod size;
@@ -139,6 +141,8 @@ pub(crate) mod internal {
     pub use super::feature::FEATURES;
     pub use super::record::{Acl, ClientResource, QuotaEntity, ScramKeys};
     pub use super::rejection::RejectionCode;
+    #[cfg(feature = "inspect")]
+    pub use super::state::bookkeeping::{Bookkeeping, KeptHealing, KeptJob};
     pub use super::state::{Phase, State};
     #[cfg(feature = "inspect")]
     pub use super::state::{Standing, unrecorded::Unrecorded};

@@ -141,6 +141,15 @@ impl<E: Env> LogStore<E> {
         }
     }
 
+    /// The first entries in `range` that the log contains, with about `bytes_max` bytes.
+    pub(crate) fn entries_in(
+        &self,
+        range: std::ops::Range<u64>,
+        bytes_max: usize,
+    ) -> io::Result<Vec<LogEntry>> {
+        self.cached().entries.read(&range, bytes_max)
+    }
+
     /// The entry at `index`, if the log contains it.
     pub(crate) fn entry_at(&self, index: u64) -> io::Result<Option<LogEntry>> {
         let entries = self.cached().entries.read(&(index..=index), usize::MAX)?;

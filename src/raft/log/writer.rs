@@ -10,6 +10,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::storage::IOFlushed;
@@ -137,6 +138,8 @@ struct WriterState<E: Env> {
     pace: Pace,
     /// The start of the record that is being written.
     begun: Option<rt::Instant<E>>,
+    /// The start and the time of the slowest record since the last `take_slowest`.
+    slowest: Option<(rt::Instant<E>, Duration)>,
 }
 
 #[expect(clippy::large_enum_variant, reason = "a node has one")]
@@ -166,6 +169,7 @@ impl<E: Env> Writer<E> {
             notes: Vec::new(),
             pace: Pace::default(),
             begun: None,
+            slowest: None,
         };
         let room = Arc::new(Semaphore::new(WAITING_APPENDS_MAX));
         let (written, syncs) = Default::default();
@@ -181,6 +185,11 @@ impl<E: Env> Writer<E> {
     /// The time of each record, from its start to the end of its sync.
     pub(crate) fn syncs(&self) -> &Latency {
         &self.0.syncs
+    }
+
+    /// The start and the time of the slowest record since the last call.
+    pub(crate) fn take_slowest(&self) -> Option<(rt::Instant<E>, Duration)> {
+        self.state().slowest.take()
     }
 
     /// The times of the last records, and of the present one.
@@ -320,6 +329,7 @@ impl<E: Env> Writer<E> {
                 writer.0.syncs.record(took);
                 let mut state = writer.state();
                 state.pace.record(took);
+                state.slowest = state.slowest.filter(|it| it.1 > took).or(Some((begun, took)));
                 state.begun = None;
             }
             writer.written(written, &stored, dones);

@@ -91,6 +91,26 @@ impl<E: Env> Health<E> {
         peers.get(&peer)?.unreachable()
     }
 
+    /// The peer, the beginning and the length of each outage that has ended since the last call,
+    /// and then those that last. Several outages of a peer between two calls count as one.
+    pub(crate) fn take_outages(&self) -> Vec<(NodeId, Timestamp, Option<Duration>)> {
+        let stamp = |since: Duration| {
+            Timestamp::from_micros(u64::try_from(since.as_micros()).unwrap_or(u64::MAX))
+        };
+        let mut all = Vec::new();
+        for (peer, health) in self.peers.lock().iter() {
+            let mut record = health.shared.record.lock();
+            all.extend(
+                record
+                    .ended
+                    .take()
+                    .map(|(since, end)| (*peer, stamp(since), Some(end.saturating_sub(since)))),
+            );
+            all.extend(record.outage.as_ref().map(|outage| (*peer, stamp(outage.since), None)));
+        }
+        all
+    }
+
     /// Clears the outages of peers that are not among `members`. This node no longer calls them, so
     /// they would otherwise appear unreachable forever. The records stay, because open channels to
     /// a peer still use its record, and the peer may become a member again.
@@ -122,7 +142,7 @@ struct Shared<E: Env> {
 
 impl<E: Env> Default for Shared<E> {
     fn default() -> Self {
-        let record = Record { outage: None, warned: None };
+        let record = Record { outage: None, warned: None, ended: None };
         Self { is_unreachable: AtomicBool::new(false), record: Mutex::new(record) }
     }
 }
@@ -191,6 +211,8 @@ struct Record<I> {
     outage: Option<Outage<I>>,
     /// When the last warning was written, about this outage or an earlier one.
     warned: Option<I>,
+    /// The wall clock at the beginning and at the end of the outages that were not taken yet.
+    ended: Option<(Duration, Duration)>,
 }
 
 struct Outage<I> {
@@ -237,6 +259,10 @@ impl<I: openraft::Instant> Record<I> {
 
     /// Records an answer. Returns the line to write, if there was a warning.
     fn reached(&mut self, now: I) -> Option<Line> {
+        if let Some(Outage { since, begun, .. }) = self.outage {
+            let end = since + now.saturating_duration_since(begun);
+            self.ended = Some((self.ended.map_or(since, |(first, _)| first), end));
+        }
         let outage = self.outage.take().filter(|outage| outage.warned)?;
         let lasted = now.saturating_duration_since(outage.begun);
         Some(Line { is_first: false, lasted, failures: outage.failures })
@@ -253,7 +279,7 @@ mod tests {
     #[tokio::test]
     async fn an_outage_of_an_hour_has_a_line_a_minute_and_one_at_its_end() {
         let begun = rt::now::<TokioEnv>();
-        let mut record = Record { outage: None, warned: None };
+        let mut record = Record { outage: None, warned: None, ended: None };
         let mut lines = Vec::new();
         // Ten attempts a second.
         for attempt in 0..36_000 {
@@ -278,7 +304,7 @@ mod tests {
     #[tokio::test]
     async fn a_peer_that_comes_and_goes_has_at_most_two_lines_a_minute() {
         let begun = rt::now::<TokioEnv>();
-        let mut record = Record { outage: None, warned: None };
+        let mut record = Record { outage: None, warned: None, ended: None };
         let mut lines = 0;
         for second in 0..600 {
             let at = begun + second * SECOND;

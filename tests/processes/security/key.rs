@@ -256,3 +256,16 @@ fn the_cluster_remembers_a_revocation_that_one_node_has_read() {
     });
     assert!(as_alice(&cluster).unwrap_err().contains("revoked"));
 }
+
+#[test]
+#[ignore = "tier 2"]
+fn the_manual_writes_a_report_without_the_key() {
+    let cluster = keyed(3, &[]);
+    assert!(follow_script(&cluster, "report").contains("of node 1, node 2, node 3."));
+    let read = |name| fs::read_to_string(file(&cluster, name)).unwrap();
+    let (report, key) = (read("incident.json"), read("cluster.key"));
+    let lines: Vec<_> =
+        key.lines().filter(|line| line.len() >= 32 && !line.contains(' ')).collect();
+    assert!(!lines.is_empty() && lines.iter().all(|line| !report.contains(line)));
+    assert!(is_private(&cluster, "incident.json") && read("state.json").contains("next_offset"));
+}

@@ -25,6 +25,7 @@ mod key;
 mod listener;
 pub(crate) mod load;
 mod properties;
+mod report;
 mod revocation;
 pub(crate) mod routes;
 

@@ -74,6 +74,8 @@ pub(super) const ELSEWHERE: &[&str] = &[
     "POST /cluster/checks",
     "GET /cluster/elections",
     "POST /cluster/nodes/{id}/dismiss",
+    "GET /cluster/report",
+    "GET /cluster/report/data",
     "POST /cluster/skip",
     "GET /cluster/tokens",
     "POST /cluster/tokens",

@@ -47,6 +47,7 @@ pub(crate) use self::kafka::check_metrics_request;
 pub(crate) use self::kafka::is_secret;
 pub(super) use self::kafka::{check_client_configs, check_group_limits, check_readable, is_list};
 pub(super) use self::scope::{check_scope, is_in_file};
+pub(super) use self::tables::is_plain;
 pub(crate) use self::typed::stored_number;
 pub(super) use self::values::plain_value;
 use super::ResourceType;

@@ -101,6 +101,12 @@ impl State {
     }
 }
 
+/// Whether Kafka defines the config `name` of `owner`, and not as a secret.
+pub(in crate::kraft::metadata) fn is_plain(owner: ResourceType, name: &str) -> bool {
+    let definition = kafka_definition(owner, without_listener(name));
+    !super::is_secret(name) && definition.is_some_and(|it| it.value_type != ConfigType::Password)
+}
+
 impl ConfigResource {
     /// Whether the config `name` may be a secret. As in Kafka, every unknown config of a broker may
     /// be one, because plug-ins choose their own names.

@@ -42,6 +42,8 @@ use super::{
     ConfigResource, PartitionRecord, Record, RecordOffset, RemoveTopicRecord, Stamped, Timestamp,
 };
 
+#[cfg(feature = "inspect")]
+pub(super) mod bookkeeping;
 mod brokers;
 mod bulk_load;
 mod chunked;
@@ -60,6 +62,7 @@ mod notes;
 mod partitions;
 mod producers;
 mod recent;
+mod redact;
 mod settings;
 mod snapshot;
 mod topics;
@@ -92,6 +95,7 @@ pub(super) use self::partitions::{
 };
 pub(super) use self::producers::Producers;
 pub(super) use self::recent::RecentChange;
+pub(super) use self::redact::Concealer;
 pub(super) use self::settings::{Configs, Features};
 pub(crate) use self::topics::TopicEntry;
 pub(super) use self::topics::{RemovedTopicEntry, TopicNumber, Topics};

@@ -38,8 +38,8 @@ pub(super) struct Notes {
     /// The broker epoch, and the milliseconds for which leaders have heard no heartbeat in it.
     silences: Arc<BTreeMap<BrokerId, (RecordOffset, u32)>>,
     /// The incarnations that got a snapshot while they ran.
-    outdated: Arc<BTreeMap<BrokerId, Uuid>>,
-    fallbacks: Arc<Fallbacks>,
+    pub(super) outdated: Arc<BTreeMap<BrokerId, Uuid>>,
+    pub(super) fallbacks: Arc<Fallbacks>,
     guard_rails: Arc<GuardRails>,
     /// The nodes that have led in vain since a broker last reached a leader.
     #[serde(with = "Since::<4>")]

@@ -22,6 +22,7 @@ mod arrivals;
 mod inheriting;
 mod phases;
 mod salvaging;
+mod secrets;
 mod spellings;
 mod users;
 

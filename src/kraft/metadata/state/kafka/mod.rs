@@ -25,6 +25,7 @@ mod directories;
 mod divergence;
 mod epochs;
 mod inherit;
+mod redact;
 mod reimport;
 mod resume;
 mod security;
@@ -55,7 +56,7 @@ pub struct KafkaMode {
     pub(in crate::kraft::metadata) cordons: OrdMap<BrokerId, Arc<[Uuid]>>,
     pub(in crate::kraft::metadata) registered: OrdMap<BrokerId, Arc<RegisteredController>>,
     /// The brokers that have not become active since the last restore or recovery.
-    awaited: OrdSet<BrokerId>,
+    pub(super) awaited: OrdSet<BrokerId>,
     pub(crate) epochs: Epochs,
     pub(crate) succession: Succession,
     pub(in crate::kraft::metadata) diverged: OrdMap<BrokerId, Divergence>,

@@ -90,7 +90,7 @@ pub(crate) struct Succession {
     /// The state of Kafka's migration from `ZooKeeper`.
     pub(crate) zk_state: i8,
     /// The id of an unfinished parcel, and its pieces.
-    inbox: (u64, Vec<Piece>),
+    pub(super) inbox: (u64, Vec<Piece>),
     pub(crate) tail: Option<Arc<Tail>>,
     #[serde(with = "Since::<4>")]
     pub(crate) takeover: Takeover,
