@@ -23,7 +23,7 @@ pub(super) struct Broker {
     pub(super) cordoned: Option<Vec<Uuid>>,
     pub(super) shuts_down: bool,
     /// Whether the controller, and not an operator, has fenced the broker.
-    expired: bool,
+    pub(super) expired: bool,
     pub(super) stamp: u64,
 }
 

@@ -13,10 +13,10 @@ use super::{Answer, Model};
 pub(crate) struct Findings {
     pub(super) rule: ElectionRule,
     pub(super) wants_eligible: bool,
-    files: BTreeMap<u32, BrokerFile>,
+    pub(super) files: BTreeMap<u32, BrokerFile>,
     /// The broker epoch of each such broker.
-    unreadable: BTreeMap<u32, u64>,
-    lagging: BTreeMap<u32, u64>,
+    pub(super) unreadable: BTreeMap<u32, u64>,
+    pub(super) lagging: BTreeMap<u32, u64>,
     /// The brokers with lost records, and whether each is dismissed.
     pub(super) ahead: BTreeMap<u32, bool>,
 }

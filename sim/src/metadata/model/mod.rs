@@ -45,6 +45,7 @@ mod placement;
 mod repair;
 mod settings;
 mod spelling;
+mod start;
 mod topics;
 
 /// A JSON record, nothing if no caller reads the answer, or the code of a rejection.

@@ -41,7 +41,7 @@ impl Oracle {
     ) -> Option<Inheritance> {
         let is_due = exemptions::INHERITED
             .excuses(self.is_imported || self.model.is_switch(&command.content));
-        self.is_imported &= command.content != Proposed::Resume;
+        self.is_imported &= !matches!(command.content, Proposed::Resume | Proposed::Tick);
         let stamp = state.last_stamp().micros();
         is_due.then(|| Inheritance { state: State::clone(state), stamp, answer: output.clone() })
     }

@@ -17,9 +17,9 @@ pub(crate) struct Healing {
     pub(crate) is_on: bool,
     pub(crate) is_suspended: bool,
     pub(crate) after_ms: u32,
-    throttle: u64,
-    max_moves: u16,
-    max_down: u16,
+    pub(super) throttle: u64,
+    pub(super) max_moves: u16,
+    pub(super) max_down: u16,
     pub(crate) maintenance: BTreeSet<u32>,
     pub(crate) cancelled: BTreeSet<Harm>,
 }

@@ -26,6 +26,7 @@ pub(crate) mod healing;
 mod manual;
 mod moves;
 mod promises;
+mod start;
 mod throttles;
 
 const CONFLICT: &str = "job_conflict";

@@ -24,13 +24,13 @@ type Setting = (ConfigResource, String, String);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Promises {
     /// The job that began each running move, and the number of replicas before it.
-    moves: BTreeMap<Key, (u64, usize)>,
+    pub(super) moves: BTreeMap<Key, (u64, usize)>,
     /// The throttles that operators have set, and have not removed.
-    of_operators: BTreeSet<Setting>,
+    pub(super) of_operators: BTreeSet<Setting>,
     /// The throttles that jobs have set since the last time without a throttled job.
-    of_jobs: BTreeSet<Setting>,
+    pub(super) of_jobs: BTreeSet<Setting>,
     /// The throttles that an operator has set after a job. Either may own them.
-    shared: BTreeSet<Setting>,
+    pub(super) shared: BTreeSet<Setting>,
     /// The rare events of the last command.
     pub(crate) events: Vec<&'static str>,
 }

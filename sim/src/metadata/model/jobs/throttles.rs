@@ -19,9 +19,9 @@ pub(crate) const RATES: [&str; 2] =
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Throttles {
     /// The items that jobs have added to each list.
-    items: BTreeMap<(Uuid, &'static str), BTreeSet<String>>,
+    pub(super) items: BTreeMap<(Uuid, &'static str), BTreeSet<String>>,
     /// The rates that jobs have set, and the operators' values that must return.
-    rates: BTreeMap<(u32, &'static str), (String, Option<String>)>,
+    pub(super) rates: BTreeMap<(u32, &'static str), (String, Option<String>)>,
 }
 
 pub(super) fn of_broker(id: u32) -> ConfigResource {

@@ -11,11 +11,11 @@ use super::super::Model;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Arrivals {
     /// The incarnations that were active at the takeover, and have sent no heartbeat.
-    unheard: BTreeSet<Uuid>,
+    pub(super) unheard: BTreeSet<Uuid>,
     /// Whether the nodes still wait for them.
-    are_awaited: bool,
+    pub(super) are_awaited: bool,
     /// The stamp of the last step that ended the wait for a broker.
-    last: u64,
+    pub(super) last: u64,
 }
 
 impl Model {

@@ -25,10 +25,10 @@ use super::records::key;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Heritage {
     /// Whether the nodes are a shadow, are frozen, or are in the middle of a switch.
-    is_passive: bool,
-    is_frozen: bool,
+    pub(super) is_passive: bool,
+    pub(super) is_frozen: bool,
     /// The settings from the files of Kafka's controllers.
-    fallbacks: BTreeMap<String, String>,
+    pub(super) fallbacks: BTreeMap<String, String>,
 }
 
 /// The nodes' result of a command that the model does not predict.
@@ -109,13 +109,12 @@ impl Model {
     pub(crate) fn inherit(&mut self, command: &Command, result: &Inheritance) -> Answer {
         self.once(command, |model| {
             model.now = result.stamp;
-            if result.answer.is_ok() || model.kafka.is_none() {
+            if command.content == Proposed::Tick {
+                model.start_from(&result.state);
+            } else if result.answer.is_ok() || model.kafka.is_none() {
                 model.switch(&command.content);
-                model.load_brokers(&result.state);
-                let rest = Unrecorded::of(&result.state);
-                model.load_stamped(&result.state, &json!(rest.resets));
+                model.load_objects(&result.state);
                 model.load_snapshot(&result.state);
-                model.load_marks(rest);
                 if let Proposed::Kafka(K::Switch { step, .. }) = &command.content {
                     model.follow_arrivals(step);
                 }
@@ -161,6 +160,14 @@ impl Model {
             },
             _ => {}
         }
+    }
+
+    /// Loads everything but the partitions, and the objects of Kafka mode.
+    pub(in super::super) fn load_objects(&mut self, state: &State) {
+        self.load_brokers(state);
+        let rest = Unrecorded::of(state);
+        self.load_stamped(state, &json!(rest.resets));
+        self.load_marks(rest);
     }
 
     fn load_brokers(&mut self, state: &State) {
@@ -241,7 +248,7 @@ impl Model {
         }
     }
 
-    fn load_snapshot(&mut self, state: &State) {
+    pub(super) fn load_snapshot(&mut self, state: &State) {
         let (theirs, own) = (state.kafka().expect("Kafka mode is on"), self.mode());
         theirs.cluster_id_text().clone_into(&mut own.cluster_id);
         own.voters = theirs.controllers().map(|it| (it.node, it.clone())).collect();

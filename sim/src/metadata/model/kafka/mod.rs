@@ -32,6 +32,7 @@ pub(crate) mod inherit;
 pub(crate) mod known_configs;
 pub(crate) mod records;
 mod security;
+mod start;
 mod users;
 
 /// The name under which brokers fetch the metadata.
