@@ -37,6 +37,7 @@
 //! | `load` | clients and their plans |
 //! | `cluster` | the nodes of a service as processes, and their faults |
 //! | `check` | the checkers for any service |
+//! | `incident` | a report or a backup of a real cluster, from which runs start |
 //! | `record` | requests, answers, coverage sites and the result of a run |
 //! | `world` | hosts with disks, clocks and a network, without any notion of a cluster |
 //!
@@ -73,6 +74,7 @@ mod cli;
 mod cluster;
 #[doc(hidden)]
 mod faults;
+mod incident;
 #[doc(hidden)]
 pub mod internal;
 mod load;

@@ -97,6 +97,7 @@ mod recovery;
 mod releases;
 mod replacements;
 mod replicas;
+mod report;
 mod retries;
 mod safety;
 mod scratch;

@@ -51,6 +51,13 @@ impl Watch {
     }
 }
 
+impl Watch {
+    /// Expects that `founder` begins the cluster of this run from a state that ends with `last`.
+    pub(crate) fn begin_after(&self, founder: NodeId, last: EntryId) {
+        self.lock().raft = RaftCheck::restored(founder, last);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use hyper::StatusCode;

@@ -8,6 +8,7 @@
 //! | `summary` | the result of a sweep |
 //! | `shrink` | smaller schedules of a failing run |
 //! | `list` | scenarios, sites and schedules |
+//! | `start` | the start from a report or a backup, and the page of its events |
 //! | `output` | standard output and standard error |
 //! | `text` | parsing and formatting of durations and numbers |
 //!
@@ -33,6 +34,7 @@ pub(crate) mod output;
 mod progress;
 mod run;
 pub(crate) mod shrink;
+mod start;
 mod summary;
 mod sweep;
 pub(crate) mod text;
@@ -47,6 +49,9 @@ const EXIT_USAGE: u8 = 2;
 /// The default scenario.
 const DEFAULT_SCENARIO: &str = "swarm";
 
+/// The end of the refusal of a run that lacks its file.
+const NEEDS_START: &str = "starts from a report or a backup; name that file with --start";
+
 /// The default directory for reports and traces. It is relative to the current directory, which is
 /// the project's root for `cargo sim`.
 const DEFAULT_DIR: &str = "target/sim";
@@ -58,6 +63,9 @@ type Done = Result<u8, Box<dyn Error>>;
 #[derive(Parser)]
 #[command(version, after_help = EXIT_CODES)]
 struct Arguments {
+    /// Starts every run from this report or backup of a real cluster
+    #[arg(long, value_name = "FILE", global = true)]
+    start: Option<PathBuf>,
     #[command(subcommand)]
     command: Command,
 }
@@ -88,6 +96,8 @@ enum Command {
     List(list::List),
     /// Prints the schedule of a seed
     Schedule(list::Draw),
+    /// Draws the recorded events of a report as a page, without a run
+    Show(start::Show),
 }
 
 /// The limits of the processes that run seeds.
@@ -142,7 +152,10 @@ pub(crate) fn run_arguments(system: Sut, arguments: Vec<OsString>) -> u8 {
 
 fn execute(system: Sut, matches: &ArgMatches) -> u8 {
     let arguments = Arguments::from_arg_matches(matches).unwrap_or_else(|error| error.exit());
+    let begun = arguments.start.map_or(Ok(()), |file| start::begin(system, &file));
     let done = match arguments.command {
+        _ if let Err(error) = begun => Err(error.into()),
+        Command::Show(show) => show.run(system),
         Command::Run(run) => run.run(system),
         Command::Sweep(sweep) => sweep.run(system),
         Command::Replay(replay) => replay.run(system),
@@ -178,7 +191,13 @@ fn exit_code(failure: Option<Kind>) -> u8 {
 
 /// The scenario with this name.
 fn piece(system: Sut, name: &str) -> Result<Piece, UsageError> {
-    Piece::find(system, name).map_err(UsageError)
+    match crate::incident::current() {
+        Some(_) if name == DEFAULT_SCENARIO => Ok(Piece::Scenario(crate::play::of(system)[0])),
+        None if name.starts_with(crate::incident::SCENARIO) => {
+            Err(UsageError(format!("the scenario {name} {NEEDS_START}")))
+        }
+        _ => Piece::find(system, name).map_err(UsageError),
+    }
 }
 
 /// The schedule that is generated from `seed` in the scenario `name`.
@@ -196,6 +215,11 @@ fn read_schedule(path: &PathBuf) -> Result<Schedule, UsageError> {
         |error: &dyn std::fmt::Display| UsageError(format!("{}: {error}", path.display()));
     let text = std::fs::read_to_string(path).map_err(|error| of_file(&error))?;
     let schedule = Schedule::parse(&text).map_err(|error| of_file(&error))?;
+    match (schedule.scenario.starts_with(crate::incident::SCENARIO), crate::incident::current()) {
+        (true, None) => return Err(of_file(&format_args!("this schedule {NEEDS_START}"))),
+        (false, Some(_)) => return Err(of_file(&"this schedule starts empty; leave out --start")),
+        _ => {}
+    }
     match schedule.settings.nodes {
         1..=NODES_MAX => Ok(schedule),
         nodes => Err(of_file(&format_args!(

@@ -74,8 +74,8 @@ impl RunArgs {
     pub(super) fn run(self, system: Sut) -> Done {
         let Self { seed, scenario, show, limits } = self;
         let piece = piece(system, &scenario)?;
-        let command = run_command(system, &scenario, seed);
-        show.play(&limits.runner(system)?, Work::Seed(piece, seed), &scenario, seed, command)
+        let (scenario, command) = (piece.name(), run_command(system, piece.name(), seed));
+        show.play(&limits.runner(system)?, Work::Seed(piece, seed), scenario, seed, command)
     }
 }
 
@@ -88,7 +88,8 @@ impl Replay {
             std::fs::write(&out, Build::stamp(&schedule)?)?;
             file = out;
         }
-        let command = format!("{} replay {}", system.command(), file.display());
+        let command =
+            format!("{} replay {}", crate::play::scenario::program(system), file.display());
         let work = Work::Schedule(&schedule);
         show.play(&limits.runner(system)?, work, &schedule.scenario, schedule.seed, command)
     }

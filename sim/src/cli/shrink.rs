@@ -90,7 +90,11 @@ impl Shrink {
             runs,
             real_seconds: took.as_secs_f64(),
             time_was_up: took >= self.time,
-            reproduce: format!("{} replay {}", system.command(), out.display()),
+            reproduce: format!(
+                "{} replay {}",
+                crate::play::scenario::program(system),
+                out.display()
+            ),
             file: &out,
         };
         if self.json {

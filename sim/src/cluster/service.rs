@@ -151,6 +151,15 @@ pub trait Server: Send + Sync {
     /// `None` before the node has opened its directory.
     fn server_metrics(&self) -> Option<ServerMetrics>;
 
+    /// See [`Node::propose_recorded`]. `None` for a node that no recorded cluster has.
+    fn propose_recorded(
+        &self,
+        _command: bytes::Bytes,
+        _key: yakt::machine::IdempotencyKey,
+    ) -> Option<Pinned<'static, Result<(), yakt::node::ProposeError>>> {
+        None
+    }
+
     /// Runs the node without HTTP until it stops.
     fn run(&self) -> Pinned<'_, Result<(), RunError>>;
 
@@ -216,6 +225,15 @@ impl<M: Machine> Server for Hosted<M> {
 
     fn server_metrics(&self) -> Option<ServerMetrics> {
         self.node.raft().map(openraft::Raft::server_metrics)
+    }
+
+    fn propose_recorded(
+        &self,
+        command: bytes::Bytes,
+        key: yakt::machine::IdempotencyKey,
+    ) -> Option<Pinned<'static, Result<(), yakt::node::ProposeError>>> {
+        let node = self.node.clone();
+        Some(Box::pin(async move { node.propose_recorded(command, key).await }))
     }
 
     fn run(&self) -> Pinned<'_, Result<(), RunError>> {

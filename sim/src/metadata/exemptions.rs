@@ -10,7 +10,7 @@ pub(super) const ONE_LOG: &str = "two quorums";
 table! {
     NO_OBJECTS = skip(OBJECTS,
         &["retries", "fleet", "polling_fleet", "mixed", "kafka", "kafka_upgrade", "healing", "takeover",
-            "takeover_upgrade", "migration"],
+            "takeover_upgrade", "migration", "incident", "incident_upgrade"],
         "the search knows only the writes of swarm's clients; the model judges all");
     NO_FLEET_END = skip(FLEET_END, &["mixed"], "swarm's clients register brokers that never replicate");
     NO_QUIET_END = skip(QUIET_END, &["healing", "takeover", "takeover_upgrade", "migration"],

@@ -21,6 +21,7 @@ pub(crate) mod check;
 pub(crate) mod contract;
 mod exemptions;
 pub(crate) mod fleet;
+mod incident;
 mod jobs;
 mod kafka;
 mod keyed;
@@ -143,6 +144,14 @@ impl System for MetadataService {
 
     fn command(&self) -> String {
         "cargo sim".to_owned()
+    }
+
+    fn admit(&self, backup: &yakt::recovery::Backup) -> Result<yakt::recovery::Backup, String> {
+        incident::admit(backup, system::PREVIOUS_VERSION)
+    }
+
+    fn is_behind(&self, version: yakt::machine::Version) -> bool {
+        version == system::PREVIOUS_VERSION
     }
 
     fn scenarios(&'static self) -> Vec<Scenario> {

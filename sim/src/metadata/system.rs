@@ -34,7 +34,7 @@ use crate::world::env::SimEnv;
 use crate::world::rng::SeededRng;
 
 /// The newest versions of the previous release. A node serves no earlier ones.
-const PREVIOUS_VERSION: Version = Version::new(6, 4);
+pub(super) const PREVIOUS_VERSION: Version = Version::new(6, 4);
 
 /// The duration of a steady load, in milliseconds.
 const STEADY_MILLIS: u64 = 120_000;
@@ -112,6 +112,11 @@ impl Service for MetadataService {
         let routes = self.routes.clone().unwrap_or_else(|| {
             if self.has(Actor::Fleet) {
                 Arc::new(|node| fleet::tap::recorded(router(node)))
+            } else if crate::incident::current().is_some() {
+                Arc::new(|node| {
+                    super::incident::keep_sessions(node.clone());
+                    router(node)
+                })
             } else {
                 Arc::new(router)
             }
@@ -150,6 +155,9 @@ impl Service for MetadataService {
 
     fn judge(&self) -> Box<dyn Judge> {
         let mut judge = MetadataJudge::of(self.actors);
+        if let Some(state) = crate::incident::state() {
+            judge.start_over(state.summary().last.index, true);
+        }
         if self.has(Actor::Fleet) {
             judge.of_brokers =
                 parking_lot::Mutex::new(Some(Box::new(fleet::judge::FleetJudge::default())));
@@ -186,6 +194,9 @@ impl Service for MetadataService {
     }
 
     fn write(&self, name: &str) -> Request {
+        if super::incident::has_kafka() {
+            return super::incident::write(name);
+        }
         if self.has(Actor::Brokers) {
             // A topic would need an active broker. The key makes the log entry as long as the name.
             return safety::configure("BROKER", "", "log.cleaner.backoff.ms", ("SET", "9"))
@@ -195,6 +206,9 @@ impl Service for MetadataService {
     }
 
     fn read(&self, name: &str) -> Request {
+        if super::incident::has_kafka() {
+            return Request::get("/describe_guard_rails");
+        }
         if self.has(Actor::Brokers) {
             return Request::get("/describe_kafka");
         }

@@ -30,6 +30,7 @@ mod elect_write_read;
 mod elections;
 mod far_apart;
 mod growth;
+mod incident;
 mod leader_kills;
 mod nameless;
 mod partitions;
@@ -87,9 +88,13 @@ const STANDARD: Theme = Theme {
     is_varied: false,
 };
 
-/// All scenarios of `system`: the common ones that it can run, and its own.
+/// All scenarios of `system`: the common ones that it can run, and its own. With a file
+/// to start from, only those that start from it.
 #[must_use]
 pub fn of(system: Sut) -> Vec<Scenario> {
+    if let Some(file) = crate::incident::current() {
+        return incident::scenarios(system, file);
+    }
     let drawn = |theme: Theme, about: &'static str| Scenario::drawn(system, theme, about);
     let swarm = drawn(SWARM, "everything that can go wrong; each seed has its own selection");
     let mut all = vec![
@@ -206,7 +211,12 @@ pub(crate) fn play_recorded(
             None => (NetConfig::default(), system.nodes(), seed),
         };
         let world = World::new(WorldConfig { net, trace_lines });
-        let cluster = Cluster::new(system, world.clone(), recorder.clone()).with_size(nodes);
+        let file = crate::incident::current();
+        world.begin_at(file.and_then(crate::incident::Incident::epoch));
+        let mut cluster = Cluster::new(system, world.clone(), recorder.clone()).with_size(nodes);
+        if let Some(quota) = file.and_then(|it| Some(it.settings.as_ref()?.quota)) {
+            cluster = cluster.configured_by(std::sync::Arc::new(move |it| it.quota = quota));
+        }
         probes::begin(cluster.watch().coverage().clone(), buggify);
         exemptions::begin(cluster.watch().coverage().clone(), &name, table.into_iter());
         let _lines = lines::count(world.clone(), cluster.watch().clone());

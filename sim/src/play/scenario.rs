@@ -6,13 +6,19 @@
 //! - Implement [`Subject`](crate::Subject) for your own service.
 //! - Use `metadata::SYSTEM`, YAKt's metadata service.
 
+use std::path::Path;
 use std::pin::Pin;
+
+use yakt::internal::recovery::RecordedCommand;
+use yakt::machine::Version;
+use yakt::recovery::Backup;
 
 use super::run::Run;
 use crate::cluster::service::Service;
 use crate::faults::Schedule;
 use crate::faults::draw::{Theme, draw_upgrade, is_upgrade, vary_upgrade};
 use crate::faults::stage::upgrade;
+use crate::incident::{self, Incident};
 use crate::load::Clients;
 use crate::record::Violation;
 use crate::record::exemptions::Exemption;
@@ -39,6 +45,49 @@ pub trait System: Service + Clients {
     fn exemptions(&self) -> &'static [Exemption] {
         &[]
     }
+
+    /// The state of `backup` as a run starts from it: see `Backup::without_credentials`.
+    ///
+    /// # Errors
+    ///
+    /// The reason why no run can start from it.
+    fn admit(&self, backup: &Backup) -> Result<Backup, String>;
+
+    /// Whether a state with `version` is one of the previous program.
+    fn is_behind(&self, version: Version) -> bool;
+
+    /// Whether a run proposes this command of a report. The nodes make other commands themselves.
+    fn plays_recorded(&self, _command: &RecordedCommand) -> bool {
+        true
+    }
+}
+
+/// Lets all runs of this process start from the report or the backup in `file`.
+pub(crate) fn start_from(system: Sut, file: &Path) -> Result<(), String> {
+    Incident::read(file)?.begin(|backup| {
+        let state = system.admit(backup)?;
+        let version = state.summary().version;
+        if system.is_behind(version) && !system.has_previous() {
+            return Err(format!(
+                "its state has {version}, which is older than this program; name the previous program \
+                 too, so that the runs upgrade it"
+            ));
+        }
+        Ok(state)
+    })
+}
+
+/// `path` as a word of a shell.
+pub(crate) fn quoted(path: &Path) -> String {
+    let text = path.display().to_string();
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-+:@".contains(it);
+    if text.chars().all(is_plain) { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
+}
+
+/// The beginning of a command that repeats a run of this process.
+pub(crate) fn program(system: Sut) -> String {
+    let start = incident::current().map(|it| format!(" --start {}", quoted(&it.file)));
+    system.command() + &start.unwrap_or_default()
 }
 
 /// The whole table of exemptions: the common rows, and those of `system` and of its scenarios.
@@ -56,7 +105,7 @@ pub(crate) fn exemptions_of(system: Sut) -> Vec<Exemption> {
 /// The command that runs `seed` of the scenario `name` again.
 #[must_use]
 pub(crate) fn run_command(system: Sut, name: &str, seed: u64) -> String {
-    format!("{} run --scenario {name} --seed {seed}", system.command())
+    format!("{} run --scenario {name} --seed {seed}", program(system))
 }
 
 /// The future of a scripted run.
@@ -88,6 +137,8 @@ pub(crate) enum Source {
     Extended(Theme, fn(&mut Schedule)),
     /// Like `Extended`. The first function draws the schedule in place of the theme.
     Shaped(Theme, fn(Theme, u64) -> Schedule, fn(&mut Schedule)),
+    /// The file from which the runs of this process start.
+    Incident,
 }
 
 impl std::fmt::Debug for Scenario {
@@ -161,6 +212,14 @@ impl Scenario {
     pub fn draw(self, seed: u64) -> Option<Schedule> {
         let (theme, mut schedule) = match self.source {
             Source::Scripted(_) => return None,
+            Source::Incident => {
+                return Some(super::incident::draw(
+                    self.system,
+                    self.name,
+                    incident::current()?,
+                    seed,
+                ));
+            }
             Source::Drawn(theme) | Source::Extended(theme, _) => {
                 (theme, Theme { nodes: self.system.nodes(), ..theme }.draw(self.system, seed))
             }

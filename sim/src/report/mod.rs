@@ -35,6 +35,8 @@
 
 use crate::record::recording::Recording;
 
+pub(crate) mod recorded;
+
 /// The page, with the placeholders [`SEED`] and [`RECORDING`].
 const TEMPLATE: &str = include_str!("page.html");
 /// The placeholder of the seed.

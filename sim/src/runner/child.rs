@@ -51,6 +51,9 @@ pub fn child(system: Sut) -> Option<ExitCode> {
 
 fn play(job: &str, system: Sut) -> Result<ExitCode, Box<dyn Error>> {
     let job: Job = serde_json::from_str(job)?;
+    if let Some(file) = &job.start {
+        crate::play::scenario::start_from(system, file)?;
+    }
     let recorder = Recorder::new(job.report.is_some());
     let excused = report_panics(recorder.clone());
     let hang_report = HangReport::default();

@@ -122,7 +122,7 @@ impl Case {
         match kind {
             Kind::NonDeterminism => format!(
                 "{} sweep --scenario {scenario} --from {seed} --seeds 1 --twice-every 1",
-                system.command()
+                crate::play::scenario::program(system)
             ),
             _ => run_command(system, scenario, *seed),
         }

@@ -108,6 +108,9 @@ pub enum Work<'a> {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Job {
     pub(super) play: Play,
+    /// The report or the backup from which the run starts.
+    #[serde(default)]
+    pub(super) start: Option<PathBuf>,
     #[serde(default)]
     pub(super) trace: Option<PathBuf>,
     #[serde(default)]

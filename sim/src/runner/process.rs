@@ -160,6 +160,7 @@ fn job(work: Work<'_>, wants: Wants<'_>) -> Job {
         Work::Schedule(_) => Play::Schedule,
     };
     Job {
+        start: crate::incident::current().map(|it| it.file.clone()),
         play,
         trace: wants.trace.map(Path::to_owned),
         report: wants.report.map(Path::to_owned),

@@ -17,6 +17,8 @@ const PPM_DIVISOR: i128 = 1_000_000;
 pub struct HostClock {
     time: TimeHandle,
     error: Arc<Mutex<ClockError>>,
+    /// True time at the start of the simulation, if the seed does not choose it.
+    epoch: Option<Duration>,
 }
 
 /// The clock's offset from true time. The offset was `ahead` nanoseconds at time `since`, and grows
@@ -46,7 +48,12 @@ impl HostClock {
     /// A clock without error. Must be called inside a simulation.
     #[must_use]
     pub fn new() -> Self {
-        Self { time: TimeHandle::current(), error: Arc::default() }
+        Self::since(None)
+    }
+
+    /// A clock without error in a simulation that began at `epoch`.
+    pub(super) fn since(epoch: Option<Duration>) -> Self {
+        Self { time: TimeHandle::current(), error: Arc::default(), epoch }
     }
 
     /// The time of the clock since the Unix epoch. It is never negative.
@@ -60,7 +67,8 @@ impl HostClock {
     /// The simulation's own time, which no host can read.
     #[must_use]
     pub fn true_time(&self) -> Duration {
-        self.time.now_time().duration_since(UNIX_EPOCH).unwrap_or_default()
+        let drawn = || self.time.now_time().duration_since(UNIX_EPOCH).unwrap_or_default();
+        self.epoch.map_or_else(drawn, |epoch| epoch + self.time.elapsed())
     }
 
     /// Sets the clock forward by `by`.

@@ -110,6 +110,8 @@ pub struct World {
 struct WorldState {
     rng: SeededRng,
     hosts: BTreeMap<HostName, Host>,
+    /// See [`World::begin_at`].
+    epoch: Option<std::time::Duration>,
 }
 
 struct Host {
@@ -145,7 +147,24 @@ impl World {
 
     /// Another world without hosts. It shares only the time and the trace with this one.
     pub(crate) fn beside(&self) -> Self {
-        Self::with_trace(NetConfig::default(), self.trace.clone())
+        let other = Self::with_trace(NetConfig::default(), self.trace.clone());
+        other.begin_at(self.lock().epoch);
+        other
+    }
+
+    /// Sets true time at the start of the simulation. Call this before any host exists.
+    pub(crate) fn begin_at(&self, epoch: Option<std::time::Duration>) {
+        self.lock().epoch = epoch;
+    }
+
+    /// Starts `task` in the process that runs on `host`. `None` if none runs there.
+    pub(crate) fn spawn_on<T: Send + 'static>(
+        &self,
+        host: &str,
+        task: futures_util::future::BoxFuture<'static, T>,
+    ) -> Option<JoinHandle<T>> {
+        let process = self.lock().hosts.get(host)?.process?;
+        Some(self.handle.get_node(process.node)?.spawn(task))
     }
 
     fn with_trace(net: NetConfig, trace: Trace) -> Self {
@@ -156,6 +175,7 @@ impl World {
             state: Arc::new(Mutex::new(WorldState {
                 rng: SeededRng::fork(&mut SimRng),
                 hosts: BTreeMap::new(),
+                epoch: None,
             })),
         }
     }
@@ -328,11 +348,11 @@ impl World {
     }
 
     fn with_host<R>(&self, name: &str, act: impl FnOnce(&mut Host, &mut SeededRng) -> R) -> R {
-        let WorldState { rng, hosts } = &mut *self.lock();
+        let WorldState { rng, hosts, epoch } = &mut *self.lock();
         if !hosts.contains_key(name) {
             let host = Host {
                 disk: SimDisk::new(name, rng.next_u64(), self.trace.clone()),
-                clock: HostClock::new(),
+                clock: HostClock::since(*epoch),
                 process: None,
                 starts: 0,
             };

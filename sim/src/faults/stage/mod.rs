@@ -29,6 +29,7 @@ use crate::world::env::SimEnv;
 use crate::world::net::NetConfig;
 use crate::world::runtime::spawn;
 
+mod recorded;
 mod restore;
 pub(crate) mod upgrade;
 
@@ -112,6 +113,7 @@ pub async fn play(
         cluster.world().disk(&host(id)).set_latency(micros(settings.disk_micros));
     }
     cluster.watch().with_members(|members| members.knows_all_requests = true);
+    recorded::install_state(cluster).await?;
     cluster.form(cluster.size()).await?;
     let begun = rt::now::<SimEnv>();
     let over = begun + Duration::from_millis(settings.duration_millis);

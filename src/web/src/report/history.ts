@@ -157,7 +157,7 @@ export const clients: Client[] = [...Map.groupBy(run.operations, (operation) => 
 
 export const offending = clients.flatMap((client) => client.requests.filter((request) => request.offending));
 
-const isSound = ["clean", "unrecoverable", "undecided"].includes(run.verdict.kind);
+const isSound = ["clean", "unrecoverable", "undecided", "recorded"].includes(run.verdict.kind);
 
 /** The violations. If a failed run has no such event, it failed at its end. */
 export const violations = run.events.filter((event) => event.kind === "violation");

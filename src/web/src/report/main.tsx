@@ -24,6 +24,7 @@ import "./report.css";
 const verdicts: Record<string, [words: string, tone: string]> = {
   clean: ["No rule was broken", "good"], unrecoverable: ["Unrecoverable", "warn"], safety: ["Safety violated", "bad"],
   liveness: ["Liveness violated", "bad"], crash: ["Crashed", "bad"], hang: ["Did not end", "bad"], undecided: ["Undecided", "warn"],
+  recorded: ["Recorded events", "warn"],
 };
 const [verdict, tone] = verdicts[run.verdict.kind] ?? [run.verdict.kind, "bad"];
 
@@ -46,7 +47,7 @@ function Header() {
       </div>
       <dl class="facts">
         <Fact name="Scenario" value={run.scenario} />
-        <Fact name="Seed" value={seed} />
+        {run.verdict.kind !== "recorded" && <Fact name="Seed" value={seed} />}
         {violation && <Fact name="Violated at" value={seconds(violation.at)} />}
         <Fact name="Virtual time" value={seconds(total)} />
         <Fact name="Requests" value={count(run.operations.length)} more={outcomes.join(", ")} />
@@ -171,7 +172,7 @@ function Page() {
   );
 }
 
-document.title = `${verdict}: ${run.scenario}, seed ${seed}`;
+document.title = `${verdict}: ${run.scenario}${run.verdict.kind === "recorded" ? "" : `, seed ${seed}`}`;
 open();
 render(<Page />, document.getElementById("page")!);
 Object.assign(document.documentElement.dataset, {
