@@ -211,6 +211,7 @@ impl Stage {
                         dependents.take_step(step).await;
                     }
                 }
+                Step::Recorded { index, at } => self.propose_recorded(index, at).await,
                 Step::Backup => self.back_up().await,
                 Step::Install { node, is_previous, restart, lags } => {
                     self.install(id(node), is_previous, restart, lags).await;

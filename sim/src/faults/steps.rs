@@ -16,6 +16,8 @@ pub enum Step {
     Nodes(Fault),
     /// A step in a form that only the service knows, such as a fault of a broker.
     Service(Value),
+    /// The command with this index in the report is proposed, `at` this time or later.
+    Recorded { index: u64, at: u64 },
     /// The operator downloads a backup.
     Backup,
     /// The node gets the earlier program or the present one, and `restart` ends its process. With

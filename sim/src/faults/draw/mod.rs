@@ -259,6 +259,7 @@ impl Theme {
         if !self.all_on
             && long.is_none()
             && rng.random_range(0..LARGE_EVERY) == 0
+            && crate::incident::current().is_none()
             && service.enlarge(&mut rng, &mut clients, nodes)
         {
             settings.log_segment_bytes = RaftOptions::DEFAULT.log_segment_bytes;
