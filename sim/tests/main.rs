@@ -13,6 +13,7 @@ mod env_contract;
 mod founding;
 mod full_quota;
 mod guarantees;
+mod incident;
 mod layers;
 mod limits;
 #[allow(unreachable_pub, reason = "it is the library of another crate")]

@@ -37,6 +37,7 @@ mod eventually;
 mod examiner;
 mod harness;
 // The unit tests compile no node, which would take minutes.
+mod incident;
 #[cfg(all(feature = "metadata", not(test)))]
 pub(crate) mod leases;
 mod mistake;

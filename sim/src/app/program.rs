@@ -34,6 +34,8 @@ pub(super) struct Program {
     node: fn(&Self, SimEnv, NodeOptions) -> Arc<dyn Server>,
     /// See [`Machine::CALLER_SINCE`](yakt::machine::Machine::CALLER_SINCE).
     pub(super) caller_since: Option<u32>,
+    /// The newest version of its machine.
+    pub(super) version: u32,
     pub(super) effects: Option<&'static dyn EffectView>,
     pub(super) events: Option<&'static dyn EventView>,
     pub(super) empty: fn() -> Shared,
@@ -54,6 +56,7 @@ impl Program {
         Self {
             node: node_of::<A>,
             caller_since: A::CALLER_SINCE,
+            version: A::VERSION,
             effects: None,
             events: None,
             empty: empty::<A>,

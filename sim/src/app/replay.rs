@@ -112,12 +112,13 @@ pub(crate) fn judge<A: yakt::App>() -> Box<dyn Judge> {
 impl Replay {
     pub(super) fn new(examiner: Examiner) -> Self {
         let start = examiner.start().unwrap_or_else(Mistake::raise);
+        let (start, results) = super::incident::beginning(start);
         Self {
             moments: vec![(0, start.clone())],
             examiner,
             start,
             appended: BTreeMap::new(),
-            results: Vec::new(),
+            results,
             links: Vec::new(),
             keys: BTreeMap::new(),
             lost: None,

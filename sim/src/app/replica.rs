@@ -8,6 +8,7 @@ use yakt::App;
 use yakt::internal::codec::{encode_versioned, shown};
 use yakt::internal::machine::Inspect;
 use yakt::machine::{Applied, DecodeError, Proposal, Replicated, Timestamp};
+use yakt::recovery::Backup;
 
 use super::callers::{id_of, meeting};
 use super::mistake::{Cause, Checked, Mistake, guarded};
@@ -23,6 +24,9 @@ pub(super) trait Replica: Inspect {
     fn snapshot(&self) -> Vec<u8>;
     /// The state of a node that starts from a snapshot of this one.
     fn reloaded(&self) -> Result<Shared, DecodeError>;
+
+    /// The state of this service in `backup`, and the backup from which runs start.
+    fn of_backup(&self, backup: &Backup) -> Result<(Shared, Backup), String>;
     /// The machine's own part of a snapshot.
     fn bytes(&self) -> Vec<u8>;
     /// Whether `other` has a machine of this type in another state.
@@ -55,6 +59,11 @@ impl<A: App> Replica for Replicated<A> {
 
     fn snapshot(&self) -> Vec<u8> {
         self.encode()
+    }
+
+    fn of_backup(&self, backup: &Backup) -> Result<(Shared, Backup), String> {
+        let backup = backup.without_credentials::<A>(|_| ())?;
+        Ok((Arc::new(backup.state::<A>().map_err(|error| error.to_string())?), backup))
     }
 
     fn reloaded(&self) -> Result<Shared, DecodeError> {

@@ -255,6 +255,18 @@ impl System for AppSystem {
         self.command.clone()
     }
 
+    fn admit(&self, backup: &yakt::recovery::Backup) -> Result<yakt::recovery::Backup, String> {
+        super::incident::admit(self, backup)
+    }
+
+    fn is_behind(&self, version: yakt::machine::Version) -> bool {
+        version.machine < self.present.version
+    }
+
+    fn plays_recorded(&self, command: &yakt::internal::recovery::RecordedCommand) -> bool {
+        super::incident::is_of_client(command)
+    }
+
     fn arguments(&self) -> Vec<String> {
         self.arguments.clone()
     }

@@ -160,6 +160,18 @@ impl<S: Subject> System for Adapter<S> {
     fn command(&self) -> String {
         self.command.clone()
     }
+
+    fn admit(&self, backup: &yakt::recovery::Backup) -> Result<yakt::recovery::Backup, String> {
+        backup.without_credentials::<S::Machine>(|_| ())
+    }
+
+    fn is_behind(&self, version: yakt::machine::Version) -> bool {
+        version.machine < <S::Machine as Machine>::VERSION
+    }
+
+    fn exemptions(&self) -> &'static [crate::record::exemptions::Exemption] {
+        super::incident::ALL
+    }
 }
 
 /// A node of `subject`.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use yakt::internal::machine::Inspect;
 use yakt::machine::Replicated;
 
+use super::incident::{END_OF_FILE, Started, UNKNOWN_START};
 use super::{Call, PLAY_PATH, Subject};
 use crate::check::facts::Facts;
 use crate::check::judge::{Judge, machine};
@@ -132,14 +133,29 @@ impl<S: Subject> Judge for SubjectJudge<S> {
             histories.entry(object).or_default().push(timed);
         }
         let mut searches = Searches::default();
-        for (object, history) in &histories {
-            searches.explain::<Steps<S>>(object, history)?;
+        let start = crate::incident::state().and_then(|it| it.state::<S::Machine>().ok());
+        let has_commands = crate::incident::current().is_some_and(|it| !it.commands.is_empty());
+        for (object, history) in histories {
+            let Some(start) = &start else {
+                searches.explain::<Steps<S>>(&object, &history)?;
+                continue;
+            };
+            match self.0.model_of(start, &object).filter(|_| !has_commands) {
+                Some(model) => {
+                    let history = Started::<Steps<S>>::history(model, history);
+                    searches.explain::<Started<Steps<S>>>(&object, &history)?;
+                }
+                None => UNKNOWN_START.count(),
+            }
         }
         searches.finish()?;
         Ok(0)
     }
 
     fn rest(&self, exchanges: &[Exchange], state: &dyn Inspect) -> Result<(), Violation> {
+        if END_OF_FILE.excuses(crate::incident::state().is_some()) {
+            return Ok(());
+        }
         let calls = calls(&*self.0, exchanges)?.into_iter().map(|(_, call)| call);
         let checked = self.0.check_end(machine::<S::Machine>(state), &calls.collect::<Vec<_>>());
         checked.map_err(|broken| Violation::safety(format!("last state: {broken}")))

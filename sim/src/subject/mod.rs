@@ -45,6 +45,7 @@ use crate::world::env::SimEnv;
 use crate::world::rng::SeededRng;
 
 pub(crate) mod adapter;
+mod incident;
 mod judge;
 mod previous;
 
@@ -148,6 +149,12 @@ pub trait Subject: Send + Sync + 'static {
     /// The default accepts every answer.
     fn step(model: &Self::Model, _call: &Call<Self::Operation>) -> Option<Self::Model> {
         Some(model.clone())
+    }
+
+    /// The model of `object` in `state`, for runs that start from a backup. Without it, such runs do
+    /// not compare their answers with the model.
+    fn model_of(&self, _state: &Self::Machine, _object: &str) -> Option<Self::Model> {
+        None
     }
 
     /// A number in `model` that no operation decreases, such as a count of changes.

@@ -1,0 +1,38 @@
+//! An [`App`](yakt::App) in a run that starts from a report or a backup.
+
+use yakt::internal::recovery::RecordedCommand;
+use yakt::machine::{Applied, Outcome};
+use yakt::recovery::Backup;
+
+use super::examiner::States;
+use super::replica::Shared;
+use super::system::AppSystem;
+use crate::incident;
+
+/// The backup from which the runs of `system` start. Each program that runs first must read it.
+pub(super) fn admit(system: &AppSystem, backup: &Backup) -> Result<Backup, String> {
+    let is_behind = backup.summary().version.machine < system.present.version;
+    if let Some(previous) = system.previous.filter(|_| is_behind) {
+        let read = (previous.empty)().of_backup(backup);
+        read.map_err(|reason| format!("the previous program cannot read it: {reason}"))?;
+    }
+    (system.present.empty)().of_backup(backup).map(|(_, backup)| backup)
+}
+
+/// Whether a client has sent `command`. The simulated leader fires the timers itself.
+pub(super) fn is_of_client(command: &RecordedCommand) -> bool {
+    command.key.is_some()
+}
+
+/// The states with which a run begins, and the results of the entries in them. `empty` has those of
+/// a new cluster.
+pub(super) fn beginning(empty: States) -> (States, Vec<Option<Applied>>) {
+    let Some(backup) = incident::state() else { return (empty, Vec::new()) };
+    let load = |of: Shared| of.of_backup(backup).map(|(state, _)| state);
+    let present = load(empty.present).expect("the program has admitted the state");
+    let last = Applied { stamp: present.last_stamp(), outcome: Outcome::Ticked };
+    (
+        States { present, previous: empty.previous.and_then(|it| load(it).ok()) },
+        vec![None, Some(last)],
+    )
+}
