@@ -8,7 +8,6 @@ use std::process::Command;
 
 use serde::{Deserialize, Serialize};
 use yakt::App;
-use yakt::env::rt;
 use yakt::machine::{Machine, Since, Timestamp};
 use yakt::node::{Node, NodeOptions, REQUEST_DEADLINE};
 use yakt_sim::{SimEnv, World, WorldConfig, simulate};
@@ -54,24 +53,28 @@ mod sums {
         previous = super::Sum<1>,
         commands = 1..9_u64,
         queries = Just(()),
-        always = |sum| sum.copy.is_none_or(|copy| copy == sum.total),
+        always = |_, sum| sum.copy.is_none_or(|copy| copy == sum.total),
     );
+}
+
+/// Starts a cluster of one node.
+async fn start<M: Machine>(world: &World) -> Node<SimEnv, M> {
+    let (started, node) = tokio::sync::oneshot::channel();
+    drop(world.start("n1", move |env| {
+        let node = Node::new(env, NodeOptions::new(1, "n1:5010", "n1:5011", "/data"));
+        started.send(node.clone()).unwrap();
+        async move { node.run().await.unwrap() }
+    }));
+    node.await.unwrap()
 }
 
 /// Runs the `arguments` of the simulator from a backup of the previous program with this `total`.
 fn rehearse(total: u64, arguments: &str) -> (i32, String) {
     let backup = simulate(1, move || async move {
-        let run = move |env| async move {
-            let node = Node::<SimEnv, Sum<1>>::new(
-                env,
-                NodeOptions::new(1, "n1:5010", "n1:5011", "/data"),
-            );
-            let running = node.clone();
-            rt::detach::<SimEnv>(async move { running.run().await.unwrap() });
-            node.propose(&total, None, REQUEST_DEADLINE).await.unwrap();
-            node.backup().await.unwrap()
-        };
-        World::new(WorldConfig::default()).start("n1", run).await.unwrap()
+        let world = World::new(WorldConfig::default());
+        let node = start::<Sum<1>>(&world).await;
+        node.propose(&total, None, REQUEST_DEADLINE).await.unwrap();
+        node.backup().await.unwrap()
     });
     let (dir, file) = (Path::new(env!("CARGO_TARGET_TMPDIR")), format!("sum-{total}.backup"));
     std::fs::write(dir.join(&file), backup).unwrap();

@@ -28,6 +28,7 @@ mod keyed;
 #[allow(dead_code, reason = "the property test and the fuzz target use the rest")]
 mod model;
 mod oracle;
+mod reports;
 mod retries;
 mod safety;
 mod secured;
@@ -178,6 +179,7 @@ impl System for MetadataService {
             .long(),
             scripted!(keyed, "strangers reach a cluster that has a key, or is about to get one")
                 .long(),
+            scripted!(reports, "the nodes report their crashes, stops, elections and lost links"),
             scripted!(
                 slow_disks,
                 "syncs take up to 500 ms, while a cluster forms, serves and loses leaders"

@@ -39,7 +39,7 @@ const VARIED_MILLIS_MIN: u64 = 25_000;
 
 /// Largest error of a clock in milliseconds, and largest sum of all jumps. Clients repeat writes only
 /// while the cluster remembers their keys.
-const CLOCK_MILLIS_MAX: i64 = 60_000;
+const CLOCK_MILLIS_MAX: i64 = 15_000;
 
 /// The scenarios of `system` for `incident`. The first one is the default.
 pub(super) fn scenarios(system: Sut, incident: &Incident) -> Vec<Scenario> {
