@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn a_large_backup_is_streamed_with_the_same_bytes() {
-        let mut state = crate::machine::Replicated::<Text>::default();
+        let mut state = Replicated::<Text>::default();
         state.run(Timestamp::ZERO, &READ_BACK_BYTES_MAX);
         let (last, members) = (EntryId::new_term_index(2, 9), openraft::Membership::default());
         let header = Header { safeguards: None, cluster: Uuid::max(), last, members };
@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn a_backup_is_accepted_only_whole() {
-        let mut state = crate::machine::Replicated::<Vec<u64>>::default();
+        let mut state = Replicated::<Vec<u64>>::default();
         state.run(Timestamp::ZERO, &7);
         let (last, members) = (EntryId::new_term_index(2, 9), openraft::Membership::default());
         let bytes = Bytes::from(
