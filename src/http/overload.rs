@@ -47,10 +47,11 @@ const BRIEF_LIMIT: Duration = Duration::from_millis(100);
 const HEAD_END: &[u8] = b"\r\n\r\n";
 
 /// Whether a reserved slot serves requests to `path`. Monitoring and cluster administration are
-/// allowed. A stream or a backup is not, because it would hold on to the slot.
+/// allowed. A stream or a download is not, because it would hold on to the slot.
 fn is_privileged(path: &str) -> bool {
     matches!(path, "/healthz" | "/readyz" | "/metrics" | "/cluster")
-        || (path.starts_with("/cluster/") && !matches!(path, "/cluster/watch" | "/cluster/backup"))
+        || (path.starts_with("/cluster/")
+            && !matches!(path, "/cluster/watch" | "/cluster/backup" | "/cluster/report/data"))
 }
 
 fn overloaded() -> Problem {

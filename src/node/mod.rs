@@ -40,7 +40,7 @@
 //! | `protection/`, `safeguards` | which ports may be open, and what the cluster remembers of its security |
 //! | `tokens`, `warrant` | the tokens of HTTP clients, and the right to make a change |
 //! | `status`, `status_updates`, `readiness`, `problems`, `metrics` | the condition of the node and its cluster |
-//! | `report`, `timeline/`, `log_lines` | the node's part of a report, and its rare events |
+//! | `report`, `rare_events`, `timeline/`, `log_lines` | the node's part of a report, and its rare events |
 //! | `timing` | durations that depend on each other |
 
 use std::marker::PhantomData;
@@ -82,6 +82,7 @@ mod problems;
 mod propose;
 pub(crate) mod protection;
 mod quota;
+mod rare_events;
 mod read;
 mod readiness;
 mod report;
@@ -139,8 +140,8 @@ pub(crate) use tokens::{TOKEN_PREFIX, TokenError, random_token};
 /// The items that `yakt::internal` offers too.
 pub(crate) mod internal {
     pub use super::log_lines::LogLine;
+    pub use super::rare_events::{NodeEvent, TimedEvent};
     pub use super::report::{NodeReport, ReportedSettings};
-    pub use super::timeline::{NodeEvent, TimedEvent};
     pub use super::timing::CLOCK_LEAD_MAX;
 }
 

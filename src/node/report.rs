@@ -12,8 +12,8 @@ use super::clock::wall;
 use super::error::{BackupError, ReadError};
 use super::log_lines::LogLine;
 use super::member::Member;
+use super::rare_events::TimedEvent;
 use super::status::ClusterStatus;
-use super::timeline::TimedEvent;
 use crate::codec;
 use crate::env::{Env, rt};
 use crate::machine::{Machine, Timestamp, Versions};
@@ -117,7 +117,7 @@ impl<E: Env, M: Machine> Node<E, M> {
             settings,
             status: self.with_problems(self.status(), false),
             applied: self.any_image().and_then(|image| image.applied()).map(|id| id.index),
-            events: self.timeline(),
+            events: self.parts.setup.timeline.events(),
             log: LogLine::recent(),
         }
     }

@@ -46,7 +46,7 @@ pub(super) struct Setup<E: Env> {
     pub(super) entrance: Entrance<E>,
     pub(super) timings: Timings,
     pub(super) elections: Elections,
-    pub(super) timeline: super::timeline::Timeline,
+    pub(super) timeline: super::rare_events::Timeline,
     pub(super) files: OpenFiles,
     pub(super) requests: Requests,
     /// The growth of the last command that the quota refused, in bytes, and the time.
@@ -72,7 +72,7 @@ impl<E: Env> Setup<E> {
             kafka_transport: std::sync::OnceLock::new(),
             timings: Timings::default(),
             elections: Elections::default(),
-            timeline: super::timeline::Timeline::default(),
+            timeline: super::rare_events::Timeline::default(),
             env,
             options,
             machine,

@@ -8,22 +8,16 @@ use std::io;
 use redb::StorageBackend;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{TEXT_BYTES_MAX, TimedEvent};
+use crate::node::rare_events::{LANE_EVENTS_MAX, Numbered, TEXT_BYTES_MAX};
 
 /// The name of the file in the data directory.
 pub(super) const NAME: &str = "yakt.events";
-
-/// Number of events that a lane keeps. The file has at most 128 KiB.
-pub(super) const LANE_EVENTS_MAX: usize = 512;
 
 const SLOT_BYTES: usize = 128;
 const CHECKSUM_BYTES: usize = 8;
 const FILE_BYTES_MAX: usize = 2 * LANE_EVENTS_MAX * SLOT_BYTES;
 
 const _: () = assert!(CHECKSUM_BYTES + 48 + TEXT_BYTES_MAX <= SLOT_BYTES, "numbers take 48 bytes");
-
-/// An event, and its number within its lane.
-pub(super) type Numbered = (u64, TimedEvent);
 
 pub(super) struct TimelineFile<D>(D);
 
@@ -63,9 +57,9 @@ fn read_slot(slot: &[u8]) -> Option<Numbered> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::NodeEvent;
     use super::*;
     use crate::machine::Timestamp;
+    use crate::node::rare_events::{NodeEvent, TimedEvent};
     use crate::raft::memory_file::MemoryFile;
 
     #[test]
