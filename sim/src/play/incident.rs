@@ -58,12 +58,12 @@ pub(super) fn scenarios(system: Sut, incident: &Incident) -> Vec<Scenario> {
     };
     names
         .into_iter()
-        .map(|(name, about)| Scenario::new(system, name, about, Source::Incident))
+        .map(|(name, about)| Scenario::new(system, name, about, Source::Incident(draw)))
         .collect()
 }
 
 /// The schedule of `seed` in the scenario `name`.
-pub(super) fn draw(system: Sut, name: &'static str, incident: &Incident, seed: u64) -> Schedule {
+fn draw(system: Sut, name: &'static str, incident: &Incident, seed: u64) -> Schedule {
     let mut rng = SeededRng::new(seed ^ 0x1c1d_e47a_0000_0000);
     let mut troubles = incident.troubles();
     troubles.drain(..troubles.len().saturating_sub(TROUBLES_MAX));

@@ -138,7 +138,7 @@ pub(crate) enum Source {
     /// Like `Extended`. The first function draws the schedule in place of the theme.
     Shaped(Theme, fn(Theme, u64) -> Schedule, fn(&mut Schedule)),
     /// The file from which the runs of this process start.
-    Incident,
+    Incident(fn(Sut, &'static str, &Incident, u64) -> Schedule),
 }
 
 impl std::fmt::Debug for Scenario {
@@ -212,13 +212,8 @@ impl Scenario {
     pub fn draw(self, seed: u64) -> Option<Schedule> {
         let (theme, mut schedule) = match self.source {
             Source::Scripted(_) => return None,
-            Source::Incident => {
-                return Some(super::incident::draw(
-                    self.system,
-                    self.name,
-                    incident::current()?,
-                    seed,
-                ));
+            Source::Incident(draw) => {
+                return Some(draw(self.system, self.name, incident::current()?, seed));
             }
             Source::Drawn(theme) | Source::Extended(theme, _) => {
                 (theme, Theme { nodes: self.system.nodes(), ..theme }.draw(self.system, seed))
