@@ -5,18 +5,22 @@ use yakt::machine::{Applied, Outcome};
 use yakt::recovery::Backup;
 
 use super::examiner::States;
+use super::program::Program;
 use super::replica::Shared;
-use super::system::AppSystem;
 use crate::incident;
 
-/// The backup from which the runs of `system` start. Each program that runs first must read it.
-pub(super) fn admit(system: &AppSystem, backup: &Backup) -> Result<Backup, String> {
-    let is_behind = backup.summary().version.machine < system.present.version;
-    if let Some(previous) = system.previous.filter(|_| is_behind) {
+/// The backup from which the runs start. Each program that runs first must read it.
+pub(super) fn admit(
+    present: &Program,
+    previous: Option<&Program>,
+    backup: &Backup,
+) -> Result<Backup, String> {
+    let is_behind = backup.summary().version.machine < present.version;
+    if let Some(previous) = previous.filter(|_| is_behind) {
         let read = (previous.empty)().of_backup(backup);
         read.map_err(|reason| format!("the previous program cannot read it: {reason}"))?;
     }
-    (system.present.empty)().of_backup(backup).map(|(_, backup)| backup)
+    (present.empty)().of_backup(backup).map(|(_, backup)| backup)
 }
 
 /// Whether a client has sent `command`. The simulated leader fires the timers itself.

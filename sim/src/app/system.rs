@@ -256,7 +256,7 @@ impl System for AppSystem {
     }
 
     fn admit(&self, backup: &yakt::recovery::Backup) -> Result<yakt::recovery::Backup, String> {
-        super::incident::admit(self, backup)
+        super::incident::admit(&self.present, self.previous.as_ref(), backup)
     }
 
     fn is_behind(&self, version: yakt::machine::Version) -> bool {

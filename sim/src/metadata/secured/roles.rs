@@ -51,6 +51,8 @@ impl Call {
             _ if role.is_none() => return Some(401),
             _ if role == Some(AccessRole::Admin) => true,
             "/cluster/backup"
+            | "/cluster/report"
+            | "/cluster/report/data"
             | "/cluster/tokens"
             | "/get_scram_users"
             | "/get_delegation_tokens" => false,
