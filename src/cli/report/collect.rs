@@ -68,7 +68,8 @@ pub(super) async fn ask_all(remote: &Endpoints, pages: &[&str]) -> Result<Vec<As
         }
     }
     let clusters = nodes.iter().filter_map(|it| it.cluster()?.cluster_id);
-    if let [one, other, ..] = BTreeSet::from_iter(clusters).into_iter().collect::<Vec<_>>()[..] {
+    if let [one, other, ..] = clusters.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>()[..]
+    {
         crate::cli::print::notice(format_args!(
             "warning: the nodes belong to different clusters, {one} and {other}\n"
         ));

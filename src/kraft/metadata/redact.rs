@@ -102,7 +102,7 @@ impl Secrets<'_> {
             Some(owner) => is_plain(owner, name),
             None if super::is_secret(name) => false,
             None => {
-                (name.ends_with(".ms") && value.parse::<i64>().is_ok())
+                (name.strip_suffix(".ms").is_some() && value.parse::<i64>().is_ok())
                     || ["true", "false"].contains(&value)
                     || CLIENT_WORDS.iter().any(|ending| name.ends_with(ending))
             }
@@ -257,11 +257,15 @@ fn blank(keys: &mut ScramKeys) {
 
 impl Concealer for Secrets<'_> {
     fn config(&mut self, ConfigRecord { resource, name, value }: &mut ConfigRecord) {
-        value.iter_mut().for_each(|it| self.value(Some(type_of(resource)), name.as_str(), it));
+        if let Some(it) = value {
+            self.value(Some(type_of(resource)), name.as_str(), it);
+        }
     }
 
     fn client_config(&mut self, ClientConfig { name, value, .. }: &mut ClientConfig) {
-        value.iter_mut().for_each(|it| self.value(None, name.as_str(), it));
+        if let Some(it) = value {
+            self.value(None, name.as_str(), it);
+        }
     }
 
     fn fallbacks(&mut self, Fallbacks { given, adopted }: &mut Fallbacks) {
