@@ -11,7 +11,7 @@ use crate::record::recording::{RecordedEvent, RecordedOperation, RecordedVerdict
 pub(crate) fn recording(incident: &Incident, command: String) -> Recording {
     let times = incident.members.iter().flat_map(|it| it.events.iter().flatten()).map(|it| it.time);
     let first = times.chain(incident.commands.iter().map(|it| it.time)).min();
-    let first = first.map_or(incident.end * 1_000, |it| it.micros());
+    let first = first.map_or(incident.end * 1_000, yakt::machine::Timestamp::micros);
     #[expect(clippy::cast_precision_loss, reason = "exact for 285 years")]
     let millis = |micros: u64| micros.saturating_sub(first) as f64 / 1_000.0;
     let mut events = Vec::new();
