@@ -305,6 +305,7 @@ mod tests {
             "watchers",
             "secured",
             "keyed",
+            "reports",
             "slow_disks",
             "retries",
             "fleet",

@@ -157,7 +157,7 @@ mod tests {
             1,
             Life {
                 starts: vec![0],
-                applied: vec![(10 * MS, 5), (60 * MS, 9)],
+                published: vec![(10 * MS, 5), (60 * MS, 9)],
                 snapshots: vec![(20 * MS, 5), (70 * MS, 9)],
                 ..Life::default()
             },

@@ -177,7 +177,9 @@ fn a_job_that_ends_too_early_or_never_is_caught() {
 #[test]
 fn a_needless_failure_or_an_uneven_rebalance_is_caught() {
     let (mut model, failure) = (draining(), Some("no reason".to_owned()));
-    apply(&mut model, job(JobChange::End { id: 1, failure, planned: Timestamp::ZERO }));
+    let content = job(JobChange::End { id: 1, failure, planned: Timestamp::ZERO });
+    model.apply(&Command { clock: Timestamp::ZERO, key: None, content }, &Placed::new()).unwrap();
+    assert_eq!(model.broken_promise.as_deref(), Some("a job fails, but no partition is stuck"));
     assert!(check_done(&model, 1).unwrap_err().contains("reachable goal"));
     assert_eq!(check_balance(&model, 2), Ok(()));
     assert!(check_balance(&model, 3).unwrap_err().contains("uneven"));
