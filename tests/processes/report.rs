@@ -1,5 +1,7 @@
 //! `yakt report` after faults, and the simulator's start from its file.
 
+#![expect(clippy::unwrap_used, reason = "a helper of tests fails its test")]
+
 use std::fs;
 use std::process::Command;
 
@@ -67,7 +69,9 @@ fn a_report_shows_a_crash_and_needs_no_leader() {
     assert!(events(&whole, crashed).contains(&refusal), "{:?}", events(&whole, crashed));
     assert_eq!(whole["missing"], json!([]));
 
-    others.into_iter().for_each(|id| cluster.kill(id));
+    for id in others {
+        cluster.kill(id);
+    }
     let alone = report(&cluster, crashed);
     for (text, id) in
         alone["missing"].as_array().unwrap().iter().zip((1..=3).filter(|id| *id != crashed))

@@ -80,7 +80,7 @@ fn a_report_has_no_secret_and_needs_an_admin() {
     let state = state.state::<yakt::internal::metadata::State>().unwrap();
     let users =
         state.kafka().unwrap().security_records().map(|it| serde_json::to_value(it).unwrap());
-    for keys in users.map(|it| it["Scram"][2].clone()).filter(|it| it.is_object()) {
+    for keys in users.map(|it| it["Scram"][2].clone()).filter(serde_json::Value::is_object) {
         for name in ["salt", "stored_key", "server_key"] {
             let key: Vec<u8> = serde_json::from_value(keys[name].clone()).unwrap();
             assert!(has(&backup, &key));

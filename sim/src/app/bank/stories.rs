@@ -42,14 +42,11 @@ fn has_panicked(view: &View) -> bool {
 }
 
 /// Runs `work` with the directory of node `id`, which is down.
-async fn with_survivor<T: Send + 'static, F: Future<Output = Option<T>> + Send>(
+async fn with_survivor<T: Send + 'static, F: Future<Output = Option<T>> + Send + 'static>(
     bank: &Bank,
     id: u64,
     work: fn(Survivor, crate::SimEnv) -> F,
-) -> Result<T, Violation>
-where
-    F: 'static,
-{
+) -> Result<T, Violation> {
     let tool = bank.world.start(&host(id), move |env| async move {
         work(Survivor::read(&env, "/data".as_ref()).await.ok()?, env).await
     });

@@ -101,7 +101,7 @@ impl Crew {
         let capacity = (stored * 100 / percent).max((100 + 30 * place as u64) * UNIT);
         let foreign = (capacity / 100 * percent).saturating_sub(stored) * u64::from(is_exact);
         self.change_space(id, |it| {
-            (it.volumes[place].capacity, it.volumes[place].foreign) = (capacity, foreign)
+            (it.volumes[place].capacity, it.volumes[place].foreign) = (capacity, foreign);
         });
     }
 
@@ -272,7 +272,7 @@ impl Crew {
     pub(super) fn enlarge_disks(&self) {
         for id in 1..=BROKERS {
             self.change_space(id, |it| {
-                it.volumes.iter_mut().for_each(|it| it.capacity += 1_000 * UNIT)
+                it.volumes.iter_mut().for_each(|it| it.capacity += 1_000 * UNIT);
             });
         }
     }

@@ -105,7 +105,7 @@ impl Crew {
                 }));
             }
             Action::Stock { percents, second_volumes } => {
-                self.stock(&percents, &second_volumes).await
+                self.stock(&percents, &second_volumes).await;
             }
             Action::Mend { broker } => self.mend(broker, None),
             Action::Create { topic, replicas, configs } => {

@@ -60,6 +60,7 @@ pub(super) fn listener(node: NodeId) -> String {
 
 /// The judge of the nodes' answers, and those of their consequences.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(in crate::metadata) struct Judges {
     pub(super) answers: KafkaJudge,
     pub(super) ledger: Ledger,
