@@ -190,7 +190,7 @@ fn routes_keep_their_roles_under_a_prefix() {
 #[test]
 fn the_calls_of_the_page_answer_as_it_shows() {
     let nested = Nested::start(1);
-    assert_eq!(blocks::marks(PAGE), ["test: calls"]);
+    assert_eq!(blocks::marks(PAGE), ["ci: generated-client", "test: calls"]);
     for line in shell::lines(&blocks::test(PAGE, "calls"), 5010, &nested.0.ports) {
         let output = nested.program(1).args(line.after("cargo run -q --")).output().unwrap();
         line.assert_prints(&String::from_utf8([output.stdout, output.stderr].concat()).unwrap());

@@ -9,6 +9,7 @@ use super::{Bank, Checked, View, sleep};
 use crate::record::Violation;
 use crate::record::hosts::host;
 use crate::world::disk::{CrashMode, FaultKind};
+use crate::world::env::SimEnv;
 
 type Story<'a> = Pin<Box<dyn Future<Output = Checked> + 'a>>;
 
@@ -45,7 +46,7 @@ fn has_panicked(view: &View) -> bool {
 async fn with_survivor<T: Send + 'static, F: Future<Output = Option<T>> + Send + 'static>(
     bank: &Bank,
     id: u64,
-    work: fn(Survivor, crate::SimEnv) -> F,
+    work: fn(Survivor, SimEnv) -> F,
 ) -> Result<T, Violation> {
     let tool = bank.world.start(&host(id), move |env| async move {
         work(Survivor::read(&env, "/data".as_ref()).await.ok()?, env).await
