@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use super::front::Front;
-use super::observers::wall_clock_ms;
+use super::number::millis;
 use crate::env::{Env, rt};
 use crate::http::sharing::Sharing;
 use crate::kraft::metadata::{Command, KafkaMode};
@@ -54,7 +54,8 @@ impl<E: Env> Front<E> {
             let mut change = (now - grown >= SILENCE_MAX).then_some(Command::Idle);
             let pause = view.state.controller_number(SWEEP_INTERVAL).map(Duration::from_millis);
             if pause.is_some_and(|pause| now - swept >= pause) {
-                let now_ms = wall_clock_ms(node.env());
+                // By its own clock, a leader that is a week ahead would remove every token.
+                let now_ms = millis(view.state.last_stamp());
                 if view
                     .state
                     .kafka()

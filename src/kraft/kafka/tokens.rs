@@ -6,7 +6,7 @@ use sha2::Sha512;
 
 use super::fault::Fault;
 use super::front::Front;
-use super::number::long;
+use super::number::{long, millis};
 use super::observers::wall_clock_ms;
 use super::protocol::code;
 use super::protocol::security::acl;
@@ -19,6 +19,7 @@ use crate::env::{Env, rt};
 use crate::kraft::metadata::{
     Command, DelegationToken, KafkaClusterId, KafkaMode, State, TokenPeriod,
 };
+use crate::node::Consistency;
 
 /// The setting for the whole life of a token.
 const LIFETIME: &str = "delegation.token.max.lifetime.ms";
@@ -28,6 +29,9 @@ const RENEWAL: &str = "delegation.token.expiry.time.ms";
 
 /// Largest size of a principal. Kafka's records have no room for a longer one.
 const PRINCIPAL_BYTES_MAX: usize = i16::MAX as usize;
+
+/// Largest age of the cluster time that a read returns, in milliseconds.
+const STAMP_AGE_MAX_MS: i64 = 1_000;
 
 /// The value of `setting`, or the positive `wish_ms` if that is less.
 fn limited(state: &State, setting: &str, wish_ms: i64) -> i64 {
@@ -59,6 +63,14 @@ impl<E: Env> Front<E> {
         let off =
             || Fault::new(code::DELEGATION_TOKEN_AUTH_DISABLED, "this node has no key for tokens");
         key.and_then(|key| Hmac::new_from_slice(key.expose().as_bytes()).ok()).ok_or_else(off)
+    }
+
+    /// The present time in milliseconds. This node's clock only refines cluster time. Otherwise one
+    /// wrong clock would issue tokens that live for years, or end valid ones.
+    async fn token_time(&self) -> Result<i64, Fault> {
+        let view = self.service.read_with_time(Consistency::Linearizable).await?;
+        let stamp = millis(view.state.last_stamp());
+        Ok(wall_clock_ms(self.service.node().env()).clamp(stamp, stamp + STAMP_AGE_MAX_MS))
     }
 
     pub(super) async fn create_token(
@@ -105,12 +117,12 @@ impl<E: Env> Front<E> {
         if renewers.iter().chain([&owner, &requester]).any(|it| it.len() > PRINCIPAL_BYTES_MAX) {
             return Err(Fault::new(code::INVALID_REQUEST, "a principal is too long"));
         }
-        let issued_ms = wall_clock_ms(self.service.node().env());
-        let after =
-            |setting, wish_ms| issued_ms.saturating_add(limited(&view.state, setting, wish_ms));
-        let expires_max_ms = after(LIFETIME, request.lifetime_ms);
-        let expires_ms = after(RENEWAL, 0).min(expires_max_ms);
+        let life_ms = limited(&view.state, LIFETIME, request.lifetime_ms);
+        let period_ms = limited(&view.state, RENEWAL, life_ms);
         drop(view);
+        let issued_ms = self.token_time().await?;
+        let expires_max_ms = issued_ms.saturating_add(life_ms);
+        let expires_ms = issued_ms.saturating_add(period_ms);
         // Kafka writes both kinds of ids in the same form.
         let id = KafkaClusterId::of(rt::random_uuid::<E>()).to_string();
         let token = DelegationToken {
@@ -176,7 +188,7 @@ impl<E: Env> Front<E> {
                 *period_ms = limited(&view.state, RENEWAL, *period_ms);
             }
             drop(view);
-            let now_ms = wall_clock_ms(self.service.node().env());
+            let now_ms = self.token_time().await?;
             let (id, caller) = (token.id.clone(), call.principal.to_owned());
             self.write(Command::AlterToken { id, caller, now_ms, change }, false).await?;
             let (TokenPeriod::Renew(period_ms) | TokenPeriod::Expire(period_ms)) = change;

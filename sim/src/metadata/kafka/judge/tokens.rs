@@ -1,7 +1,7 @@
 //! The requests about delegation tokens, after Kafka's `DelegationTokenControlManager`.
 //!
-//! Their times come from the leader's clock, which may be wrong. So a wish counts from the time 0,
-//! and takes the real time from the log.
+//! A client cannot know the leader's time. So a wish counts from the time 0, and takes the real time
+//! from the log. `site::tokens` judges that time.
 
 use serde_json::json;
 use yakt::internal::kafka::inspect::Proposed;

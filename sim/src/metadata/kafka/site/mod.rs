@@ -47,6 +47,7 @@ mod members;
 mod replicas;
 mod space;
 mod stale;
+mod tokens;
 
 pub(super) const CLUSTER_ID: &str = "c2ltdWxhdGVkLWthZmthIQ";
 
@@ -195,6 +196,7 @@ impl BrokerJudge for Judges {
         }
         self.check_elections(command, state)?;
         self.check_findings(command)?;
+        tokens::check_time(command, stamp)?;
         if let Some(image) = self.answers.image().filter(|_| end != before) {
             // The stamps of Kafka's records are those of their arrival.
             let session =
