@@ -69,14 +69,16 @@ impl Draw<'_> {
             "close" => JobChange::Cordon { brokers, is_cordoned: self.one_in(4) },
             "advance" => {
                 let moves = (0..=count).filter_map(|_| self.job_move()).collect();
-                JobChange::Advance { id, moves, outlook: JobOutlook::default() }
+                let outlook = JobOutlook { stuck: self.pick(&[0, 1]), ..JobOutlook::default() };
+                JobChange::Advance { id, moves, outlook }
             }
-            // The plan is older than every partition, so it vouches for none.
-            "end" => JobChange::End {
-                id,
-                failure: self.one_in(4).then(|| "stuck".to_owned()),
-                planned: Timestamp::ZERO,
-            },
+            "end" => {
+                // Like a leader, this reports stuck partitions before it gives up.
+                let may_fail = self.model.jobs.all.get(&id).is_none_or(|it| it.outlook.stuck > 0);
+                let failure = (may_fail && self.one_in(2)).then(|| "stuck".to_owned());
+                // The plan is older than every partition, so it vouches for none.
+                JobChange::End { id, failure, planned: Timestamp::ZERO }
+            }
             "settle" => JobChange::Settle,
             "catch up" => return self.catch_up(),
             _ => return self.config_for_jobs(kind),
