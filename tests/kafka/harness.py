@@ -204,9 +204,9 @@ class Broker(Server):
         """)
         self.format()
 
-    def format(self):
+    def format(self, directories=None):
         """Does the work of kafka-storage.sh without the start of a JVM. The manual's tests use the tool."""
-        for directory in self.directories:
+        for directory in directories or self.directories:
             directory.mkdir()
             lines = ["version=1", f"cluster.id={self.cluster_id}", f"node.id={self.number}", f"directory.id={new_id()}"]
             (directory / "meta.properties").write_text("\n".join(lines))

@@ -318,3 +318,34 @@ class Racks(HealingCase):
         for partition, (old, new) in enumerate(zip(before, self.replicas("t"))):
             self.assertEqual((number in new, len(new)), (number in old and partition not in lost, 2))
         self.assertIn("has failed; replace the disk", self.must("yakt health"))
+
+
+class Volumes(HealingCase):
+    """The cases of the simulator's exemption `VOLUME_CHOICE`."""
+
+    @slow
+    def test_a_broker_chooses_the_volume_of_a_lost_or_a_new_replica_by_itself(self):
+        self.start_brokers(nodes=1, racks="aa", directories=2)
+        broker = self.brokers[2]
+        first, second = broker.directories
+        self.must("yakt features set metadata.version 30")
+        cordon = f"--bootstrap-server {broker.addr} --alter --broker 2 --add-config cordoned.log.dirs={first}"
+        self.tools.call("ConfigCommand", *cordon.split())
+        until("the cordon is reported", lambda: "cordoned" in self.must("yakt brokers describe 2"))
+        self.create_filled("t", [[1, 2]] * 4, 1)
+        self.assertEqual(self.count_folders(broker, "t"), [0, 4])
+
+        self.must("yakt configs reset broker:2 cordoned.log.dirs")
+        until("the cordon is lifted", lambda: "cordoned" not in self.must("yakt brokers describe 2"))
+        self.create_filled("new", [[1, 2]], 1)
+        self.assertEqual(self.count_folders(broker, "new"), [1, 0])
+
+        broker.stop()
+        second.rename(self.folder / "broken")
+        broker.format([second])
+        broker.start().wait()
+        until("the lost replicas return", lambda: sum(self.count_folders(broker, "t")) == 4)
+        self.assertNotIn(0, self.count_folders(broker, "t"))
+
+    def count_folders(self, broker, topic):
+        return [len(list(it.glob(f"{topic}-?"))) for it in broker.directories]

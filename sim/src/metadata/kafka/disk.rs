@@ -193,10 +193,11 @@ impl Disk {
                 replicas.entry(key).or_insert_with(|| {
                     let directory =
                         if is_working { stated } else { *working[below(working.len())] };
-                    // With several volumes, this choice matters. The nodes know of it only for a new
-                    // replica, and only the directories that were open.
+                    // With several volumes, this choice matters. The nodes expect it only for a new
+                    // replica, and only among the directories that were open.
                     let is_unforeseen = space.as_ref().is_some_and(|it| {
                         it.volumes.len() > 1
+                            && !is_working
                             && (!record.adding.contains(id) || is_recent(it.told_closed))
                             && VOLUME_CHOICE.excuses(true)
                     });
