@@ -278,6 +278,7 @@ impl System for AppSystem {
             Scenario::extended(self, Theme { name, operations_max, ..CHECK }, about, |schedule| {
                 shorten(schedule);
                 add_restore(schedule);
+                crate::faults::draw::end_without_proof(schedule);
             });
         let (name, about) = self.scenarios[1];
         let upgrade = Scenario::extended(

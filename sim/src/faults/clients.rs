@@ -1,8 +1,9 @@
 //! Clients that write and read at the time of a fault.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use madsim::task::JoinHandle;
 use yakt::env::rt;
 use yakt::node::NodeId;
@@ -97,6 +98,31 @@ impl Stage {
             join_all((0..count).zip(last.iter().cycle()).map(read)).await;
         });
         drop(reading.await);
+    }
+
+    /// Writes at `leader`, and meanwhile reads that write at `other` and at `leader` in turn.
+    pub(super) async fn read_pending(&self, leader: NodeId, other: NodeId) {
+        let (stage, name) = (self.clone(), format!("burst{}", self.next_client()));
+        let clients = self.world().start(&name.clone(), move |env| async move {
+            let (mut writer, mut reader) = (stage.client(&env), stage.client(&env));
+            let (request, is_pending) =
+                (stage.cluster.service().write(&name), AtomicBool::new(true));
+            let writing = async {
+                write(&mut writer, leader, &request).await;
+                is_pending.store(false, Ordering::Relaxed);
+            };
+            let reading = async {
+                for id in [other, leader].into_iter().cycle().take(READS_MAX) {
+                    if !is_pending.load(Ordering::Relaxed) {
+                        break;
+                    }
+                    stage.read_one(&mut reader, id, &name).await;
+                    rt::sleep::<SimEnv>(READ_PAUSE).await;
+                }
+            };
+            join(writing, reading).await;
+        });
+        drop(clients.await);
     }
 
     /// Reads at node `id` until the answer is not a server error. Gives up after [`READS_MAX`]

@@ -179,6 +179,9 @@ impl Stage {
                 drop(self.write(node(target), (count, gap), reader.map(node)).await);
             }
             Fault::Read { target, count } => self.read(target.map(node), count).await,
+            Fault::ReadPending { target } => {
+                self.read_pending(node(Target::Leader), node(target)).await;
+            }
             Fault::ReadMetrics { target, length } => self.read_metrics(node(target), length).await,
             Fault::AskRemoval { target, at } => self.ask_removal(node(target), node(at)).await,
             Fault::DelayInbound { target, latency, length } => {

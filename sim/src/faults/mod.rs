@@ -415,6 +415,9 @@ pub enum Fault {
         target: Option<Target>,
         count: u64,
     },
+    /// A client writes at the leader. Until it has an answer, another one reads that write at this node
+    /// and at the leader in turn.
+    ReadPending { target: Target },
     /// A client reads a node's metrics repeatedly.
     ReadMetrics { target: Target, length: u64 },
     /// A client sends one request to the node `at`, to remove the node `target`.

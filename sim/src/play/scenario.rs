@@ -16,7 +16,7 @@ use yakt::recovery::Backup;
 use super::run::Run;
 use crate::cluster::service::Service;
 use crate::faults::Schedule;
-use crate::faults::draw::{Theme, draw_upgrade, is_upgrade, vary_upgrade};
+use crate::faults::draw::{Theme, add_late_non_voter, draw_upgrade, is_upgrade, vary_upgrade};
 use crate::faults::stage::upgrade;
 use crate::incident::{self, Incident};
 use crate::load::Clients;
@@ -63,7 +63,11 @@ pub trait System: Service + Clients {
 }
 
 /// Lets all runs of this process start from the report or the backup in `file`.
-pub(crate) fn start_from(system: Sut, file: &Path) -> Result<(), String> {
+///
+/// # Errors
+///
+/// The reason why no run can start from it.
+pub fn start_from(system: Sut, file: &Path) -> Result<(), String> {
     Incident::read(file)?.begin(|backup| {
         let state = system.admit(backup)?;
         let version = state.summary().version;
@@ -224,6 +228,7 @@ impl Scenario {
         if is_upgrade(self.name) {
             upgrade::shorten_logs(&mut schedule);
             schedule.upgrade = Some(draw_upgrade(&schedule));
+            add_late_non_voter(&mut schedule);
         }
         if let Source::Extended(_, extend) | Source::Shaped(_, _, extend) = self.source {
             extend(&mut schedule);

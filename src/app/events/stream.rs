@@ -26,6 +26,7 @@ use crate::http::query::Parameters;
 use crate::http::{self, Code, Problem};
 use crate::machine::{CallerId, Replicated};
 use crate::node::{Consistency, Node, REQUEST_DEADLINE};
+use crate::probe::buggify;
 
 /// Limits of one piece of a stream. The node's thread does other work between two pieces.
 const PIECE_EVENTS_MAX: usize = 256;
@@ -130,7 +131,9 @@ impl<E: Env, A: Events> Feed<E, A> {
     fn piece(&mut self, state: &Replicated<A>) -> Result<String, Problem> {
         let events = state.events().after(self.sent).map_err(|gap| self.refusal(gap, state))?;
         let (mut text, mut is_hidden) = (String::new(), false);
-        for (position, event) in events.take(PIECE_EVENTS_MAX) {
+        let count =
+            if buggify!("a piece of a stream has one event") { 1 } else { PIECE_EVENTS_MAX };
+        for (position, event) in events.take(count) {
             let is_shown = unless_panic(|| super::is_shown(&self.caller, event))?;
             // A client must not take a service without a rule for one without events.
             is_hidden = !is_shown.ok_or_else(|| Problem::new(Code::FORBIDDEN, NO_RULE))?;

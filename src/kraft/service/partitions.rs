@@ -14,6 +14,7 @@ use crate::kraft::metadata::{
     PartitionHealth, PartitionId, ReassignPartition, Record, Timestamp,
 };
 use crate::node::Consistency;
+use crate::probe::buggify;
 
 /// Largest number of partitions that one request examines. This takes some milliseconds.
 const EXAMINED_MAX: usize = 100_000;
@@ -182,9 +183,11 @@ impl<E: Env> Service<E> {
             .peekable();
         let (mut topics, mut partitions) = (BTreeMap::new(), Vec::new());
         let (mut last, mut examined) = (None, 0);
+        let count =
+            if buggify!("a list examines one partition at a time") { 1 } else { EXAMINED_AT_ONCE };
         while partitions.len() < limit && examined < EXAMINED_MAX && listed.peek().is_some() {
             let examine = || {
-                for partition in listed.by_ref().take(EXAMINED_AT_ONCE) {
+                for partition in listed.by_ref().take(count) {
                     let name = partition.topic.fields.name.as_str();
                     last = Some((name, partition.id));
                     if let Some(record) = partition.record {
@@ -197,7 +200,7 @@ impl<E: Env> Service<E> {
                 }
             };
             self.queue().run_or_step_aside(is_large, examine).await;
-            examined += EXAMINED_AT_ONCE;
+            examined += count;
         }
         let next = last.filter(|_| listed.peek().is_some()).map(|(name, id)| (name.to_owned(), id));
         let topics = topics.into_values().map(Record::from).collect();

@@ -37,6 +37,7 @@ use super::types::{
 use crate::codec::DecodeError;
 use crate::env::{Env, Pauses, catch_bug, catch_bugs, rt};
 use crate::machine::{Machine, Proposal, Replicated, Timestamp, Versions};
+use crate::probe::buggify;
 
 mod builder;
 mod due;
@@ -337,6 +338,13 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
                 self.next(),
                 "Raft must apply entries in log order, each exactly once"
             );
+            // Computing takes no simulated time. So only here can a follower get ahead of its leader.
+            if responder.is_some()
+                && answers.is_empty()
+                && buggify!("on demand: a leader applies late")
+            {
+                rt::sleep::<E>(std::time::Duration::from_millis(100)).await;
+            }
             let reply = self.take_entry(&entry).await?;
             if let Some(responder) = responder {
                 answers.push((responder, reply));

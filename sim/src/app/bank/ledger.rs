@@ -6,7 +6,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 use yakt::app::{EffectId, Effects, Outbox};
-use yakt::machine::{Machine, SelfDescribing, Timestamp};
+use yakt::internal::machine::Floor;
+use yakt::machine::{Machine, SelfDescribing, Timestamp, Version};
+
+/// The version of the previous program. The present one activates a newer format by itself.
+pub(super) const PREVIOUS: Version = Version::new(6, 1);
 
 /// With `BUGS`, each [`Trigger`] brings out a mistake.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -48,6 +52,7 @@ impl<const BUGS: bool> Ledger<BUGS> {
 }
 
 impl<const BUGS: bool> Machine for Ledger<BUGS> {
+    const FLOOR: Option<Floor> = Some(Floor { version: PREVIOUS, release: "", hold_min: 0 });
     type Command = Result<u64, Trigger>;
     type Output = bool;
 

@@ -19,7 +19,7 @@ use yakt::node::{
     Consistency, Incompatible, Node, NodeOptions, ProposeError, REQUEST_DEADLINE, RunError,
 };
 
-use self::ledger::{Ledger, Trigger};
+use self::ledger::{Ledger, PREVIOUS, Trigger};
 use crate::check::Watch;
 use crate::play::run::Run;
 use crate::play::scenario::{Scenario, Sut};
@@ -56,6 +56,7 @@ struct View {
     is_log_full: bool,
     is_refused: bool,
     ticket: u64,
+    is_upgraded: bool,
 }
 
 #[derive(Default)]
@@ -68,6 +69,8 @@ struct Seen {
     /// These nodes must answer nothing from their states.
     silenced: BTreeSet<u64>,
     skips: bool,
+    /// Whether nodes start with the previous program.
+    is_previous: bool,
     /// Whether node 3 takes a snapshot at each visit.
     snapshots: bool,
     /// This node may end with any error, because its files are damaged.
@@ -126,6 +129,8 @@ impl Bank {
     async fn run<const BUGS: bool>(self, env: SimEnv, id: u64) {
         let mut options = NodeOptions::new(id, format!("{}:5010", host(id)), "", "/data");
         options.ensemble.extend((id > 1).then(|| format!("{}:5010", host(1))));
+        options.newest_version = self.seen.lock().is_previous.then_some(PREVIOUS);
+        options.upgrade_after = Duration::from_secs(10);
         options.raft = options
             .raft
             .with_snapshot_entries(150)
@@ -213,9 +218,12 @@ impl Bank {
         {
             self.seen.lock().removal = None;
         }
+        let is_upgraded =
+            node.status().active_version.is_some_and(|it| it.format > PREVIOUS.format);
         let mut seen = self.seen.lock();
         let view = seen.views.entry(id).or_default();
         view.problems = problems;
+        view.is_upgraded = is_upgraded;
         view.ticket = read.as_ref().map_or(view.ticket, |it| it.ticket);
         view.served = read.map(|it| (it.fees(), it.triggers.contains(&Trigger::Panic)));
         view.writes += u64::from(written.is_ok());

@@ -30,9 +30,11 @@ pub(super) fn play(bank: &Bank) -> Story<'_> {
         Box::pin(a_faulty_node_with_damaged_files_misleads_no_client(bank, Trigger::Panic)),
         Box::pin(a_changed_rule_is_refused_after_a_crash_of_all_nodes(bank)),
         Box::pin(sound_nodes_go_on_after_a_panic_and_no_operator_can_skip_their_entry(bank)),
+        Box::pin(no_operator_can_skip_an_entry_while_a_member_is_silent(bank)),
         Box::pin(a_panic_on_all_nodes_ends_with_a_correction_or_with_skips(bank, false)),
         Box::pin(a_panic_on_all_nodes_ends_with_a_correction_or_with_skips(bank, true)),
         Box::pin(an_unreadable_state_fills_the_log_only_to_its_limit(bank)),
+        Box::pin(no_version_activates_itself_while_a_node_differs(bank)),
     ];
     let place = madsim::runtime::Handle::current().seed() % all.len() as u64;
     all.swap_remove(usize::try_from(place).expect("it is below a length"))
@@ -232,6 +234,21 @@ async fn sound_nodes_go_on_after_a_panic_and_no_operator_can_skip_their_entry(
     bank.cure(true).await
 }
 
+/// The others cannot know whether the silent node has applied the entry.
+async fn no_operator_can_skip_an_entry_while_a_member_is_silent(bank: &Bank) -> Checked {
+    bank.open([true, true, false]).await?;
+    bank.world.net().isolate(&host(3));
+    bank.trigger(Trigger::Panic);
+    let are_halted = |id, view: &View| id == 3 || has_panicked(view);
+    bank.until("two nodes name the panic", are_halted).await?;
+    bank.seen.lock().skips = true;
+    sleep(20_000).await;
+    bank.until("no skip succeeds", are_halted).await?;
+    bank.world.net().heal();
+    bank.until("the sound node goes on", |id, view| id < 3 || view.writes > 1).await?;
+    bank.cure(true).await
+}
+
 async fn a_panic_on_all_nodes_ends_with_a_correction_or_with_skips(
     bank: &Bank,
     skips: bool,
@@ -247,6 +264,21 @@ async fn a_panic_on_all_nodes_ends_with_a_correction_or_with_skips(
     let is_right = |view: &View| if skips { view.writes > 3 } else { has_panicked(view) };
     bank.until_all("the nodes go on only after skips", is_right).await?;
     bank.cure(!skips).await
+}
+
+async fn no_version_activates_itself_while_a_node_differs(bank: &Bank) -> Checked {
+    bank.seen.lock().is_previous = true;
+    bank.open([false, false, true]).await?;
+    bank.trigger(Trigger::Fee);
+    bank.until_outvoted(3).await?;
+    bank.seen.lock().is_previous = false;
+    (1..=3).for_each(|id| bank.start(id, id == 3));
+    sleep(40_000).await;
+    bank.demand(!bank.view(1).is_upgraded, || {
+        "an upgrade closes the way back from a faulty node".to_owned()
+    });
+    bank.discard_third().await;
+    bank.until("the sound nodes upgrade", |id, view| id == 3 || view.is_upgraded).await
 }
 
 async fn an_unreadable_state_fills_the_log_only_to_its_limit(bank: &Bank) -> Checked {

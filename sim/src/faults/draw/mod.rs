@@ -10,8 +10,10 @@ use yakt::internal::raft::config::RaftOptions;
 use yakt::node::NodeId;
 
 use self::fault::ClusterInfo;
-pub(crate) use self::upgrade::{UPGRADE, draw_upgrade, is_upgrade, vary_upgrade};
-pub(crate) use self::windows::strike_at;
+pub(crate) use self::upgrade::{
+    UPGRADE, add_late_non_voter, draw_upgrade, is_upgrade, vary_upgrade,
+};
+pub(crate) use self::windows::{end_without_proof, strike_at};
 use super::{Cut, Fault, Planned, Schedule, Settings, Target};
 use crate::load::{Clients, Demand};
 use crate::record::steps::StepKind;

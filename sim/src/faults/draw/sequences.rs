@@ -344,6 +344,50 @@ pub(super) fn short_tail((tail, others): (u64, u64), away: u64, next: Option<Fau
     sequence(Target::Leader, [sequence(CHOSEN, apart), dropped].into_iter().chain(next))
 }
 
+/// One follower acknowledges `tail` entries that never commit, and later drops them. Then their leader
+/// leads again, without a restart, so it still remembers its first term.
+pub(super) fn second_term(tail: u64) -> Fault {
+    let apart = [
+        cut(CHOSEN, Cut::Pair),
+        meanwhile(write(CHOSEN, tail)),
+        elected(),
+        write(Target::Leader, 1),
+    ];
+    let back = Fault::Transfer { to: CHOSEN };
+    sequence(Target::Leader, [sequence(CHOSEN, apart), wait(CATCH_UP_MILLIS), back])
+}
+
+/// Followers apply commands before their leader, while a client reads at both. In production, a large
+/// command or a busy processor does that. It goes on for `length` milliseconds.
+pub(super) fn late_leader(length: u64) -> Fault {
+    let point = "on demand: a leader applies late".to_owned();
+    let late = meanwhile(Fault::Force { point, length: TO_THE_END });
+    sequence(Target::Leader, [late, Fault::ReadPending { target: Target::Chosen(1) }, wait(length)])
+}
+
+/// All followers are down for `length` milliseconds. The leader keeps its term, but can neither read nor
+/// write meanwhile.
+pub(super) fn lonely_leader(nodes: NodeId, length: u64) -> Fault {
+    let kill = |behind| meanwhile(Fault::Kill { target: Target::Chosen(behind), down: TO_THE_END });
+    let last = [meanwhile(write(CHOSEN, LAST_WRITES)), wait(ANSWER_MILLIS)];
+    sequence(Target::Leader, last.into_iter().chain((1..nodes).map(kill)).chain([wait(length)]))
+}
+
+/// A node has a snapshot, and loses power during the `writes`-th disk write of the next one.
+pub(super) fn crash_in_snapshot(writes: u64, loss: Loss, down: u64) -> Fault {
+    let snapshot = || Fault::Snapshot { target: CHOSEN };
+    sequence(
+        Target::Follower(1),
+        [
+            snapshot(),
+            write(Target::Leader, LAST_WRITES),
+            meanwhile(snapshot()),
+            Fault::UntilStep { of: Some(CHOSEN), step: StepKind::SnapshotBegun },
+            Fault::CrashInWrite { target: CHOSEN, writes, loss, down },
+        ],
+    )
+}
+
 /// The follower `asked` passes a removal on, and is paused before it sees the result. It continues
 /// after a new node has taken the id of the removed one, and must not remove that node too.
 pub(super) fn repeated_removal(removed: Target, asked: Target, after: u64) -> Fault {

@@ -1,10 +1,12 @@
 //! Generates the steps of the operator who upgrades the nodes.
 
+use std::collections::BTreeSet;
+
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use yakt::machine::Version;
 
-use crate::faults::{Fault, Loss, Replacement, Schedule, Step, Target};
+use crate::faults::{Fault, Loss, Planned, Replacement, Schedule, Step, Target};
 use crate::world::rng::SeededRng;
 
 /// The time in which members learn of each other's versions, in milliseconds.
@@ -68,6 +70,24 @@ pub(crate) fn draw_upgrade(schedule: &Schedule) -> Vec<Step> {
         steps.extend(switch(rng, node, true));
     }
     steps
+}
+
+/// In one run of four, the node that gets the new program last is a
+/// non-voter throughout. No majority needs it, so only the upgrade's own rule waits for it.
+pub(crate) fn add_late_non_voter(schedule: &mut Schedule) {
+    let (rng, _) = &mut schedule.planner(0x0a07_0a08);
+    let installed = schedule.upgrade.iter().flatten().filter_map(|step| match step {
+        Step::Install { node, .. } => Some(*node),
+        _ => None,
+    });
+    let mut seen = BTreeSet::new();
+    let last = installed.filter(|node| seen.insert(*node)).last();
+    // A wrong clock must stay in the minority of the other voters.
+    if let Some(node) = last.filter(|_| schedule.settings.nodes >= 4 && rng.random_ratio(1, 4)) {
+        let fault = Fault::NonVoter { node, length: schedule.settings.duration_millis };
+        schedule.faults.retain(|planned| !matches!(planned.fault, Fault::NonVoter { .. }));
+        schedule.faults.push(Planned { at: 0, fault });
+    }
 }
 
 /// Varies the upgrade of a service that activates versions by itself:

@@ -9,7 +9,7 @@ use super::{FINALE_CALM_MILLIS, FINALE_MILLIS, Family, fault, sequences};
 use crate::faults::{Cut, Fault, Planned, Schedule, Settings, Target};
 use crate::world::rng::{SeededRng, spread};
 
-/// One run in this many has faults that wait for rare events. The same share has sequences.
+/// One run in this many has faults that wait for rare events. Twice as many have sequences.
 const EVERY: u32 = 3;
 
 /// Largest number of faults that wait for rare events.
@@ -28,7 +28,7 @@ pub(super) fn draw(families: &[Family], schedule: &Schedule) -> Vec<Planned> {
         let fault = Fault::AtSite { site: None, within: end - at, fault: Box::new(fault) };
         faults.extend(families.contains(&family).then_some(Planned { at, fault }));
     }
-    for _ in 0..u32::from(rng.random_ratio(1, EVERY)) * rng.random_range(1..=2) {
+    for _ in 0..u32::from(rng.random_ratio(2, EVERY)) * rng.random_range(1..=3) {
         let (at, (family, fault)) =
             (rng.random_range(0..end), draw_sequence(rng, &schedule.settings));
         faults.extend(families.contains(&family).then_some(Planned { at, fault }));
@@ -45,6 +45,18 @@ pub(crate) fn strike_at(schedule: &mut Schedule, name: &str) {
     let (at, site) = (rng.random_range(0..end.div_ceil(2)), Some(name.to_owned()));
     let fault = Fault::AtSite { site, within: end - at, fault: Box::new(fault) };
     schedule.faults.push(Planned { at, fault });
+}
+
+/// In one run of three, the leader's reads fail at the end of the faults. No later election then repairs
+/// what it has dropped.
+pub(crate) fn end_without_proof(schedule: &mut Schedule) {
+    const MILLIS: u64 = 6_000;
+    let (rng, _) = &mut schedule.planner(0x51de_0b60);
+    let end = schedule.settings.duration_millis;
+    if rng.random_ratio(1, EVERY) && end_of_faults(schedule) == end {
+        let fault = Fault::Force { point: NO_PROOF.to_owned(), length: MILLIS };
+        schedule.faults.push(Planned { at: end.saturating_sub(MILLIS), fault });
+    }
 }
 
 /// The time before a finale must stay calm.
@@ -79,7 +91,7 @@ fn no_proof(rng: &mut SeededRng) -> (Family, Fault) {
 
 fn draw_sequence(rng: &mut SeededRng, settings: &Settings) -> (Family, Fault) {
     let nodes = settings.nodes;
-    match rng.random_range(0..4) {
+    match rng.random_range(0..8) {
         0 if nodes >= 3 => {
             let latency = rng.random_range(300..1_500);
             (Family::Slow, sequences::late_first_commit(nodes, latency, rng.random()))
@@ -96,6 +108,15 @@ fn draw_sequence(rng: &mut SeededRng, settings: &Settings) -> (Family, Fault) {
             let asked = (removed - 1 + rng.random_range(1..nodes - 1)) % (nodes - 1) + 1;
             let [removed, asked] = [removed, asked].map(Target::Chosen);
             (Family::Operator, sequences::repeated_removal(removed, asked, spread(rng, 1, 300)))
+        }
+        3 if nodes >= 5 => (Family::Network, sequences::second_term(rng.random_range(1..=4))),
+        4 => (Family::Slow, sequences::late_leader(rng.random_range(0..5_000))),
+        5 if nodes >= 2 => {
+            (Family::Process, sequences::lonely_leader(nodes, rng.random_range(4_000..12_000)))
+        }
+        6 => {
+            let (writes, down) = (spread(rng, 2, 40), spread(rng, 20, 3_000));
+            (Family::Power, sequences::crash_in_snapshot(writes, fault::loss(rng), down))
         }
         _ => no_proof(rng),
     }

@@ -11,7 +11,7 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `tools`, `security` | the requests of operators, and their credentials |
+//! | `tools`, `security`, `keyed` | the requests of operators, their credentials, and their rights with the cluster's key |
 //! | `plan`, `stories`, `crew` | the faults of brokers, the topics with messages, and the checks at the end |
 //! | `process`, `broker` | the requests of a broker or controller for the log, and a broker's others |
 //! | `disk`, `messages`, `configs`, `release`, `estate` | its replicas, their messages, and its settings |
@@ -54,6 +54,8 @@ mod history;
 pub(super) mod hosted;
 mod image;
 pub(super) mod judge;
+#[cfg(not(test))]
+pub(super) mod keyed;
 mod kraft;
 mod ledger;
 mod link;

@@ -80,6 +80,14 @@ pub(super) enum Action {
     },
     /// `yakt elections set --rule kafka`.
     KafkaRule,
+    /// Turns eligible leader replicas off, as in a cluster of Kafka 3.9.
+    DropEligible,
+    /// Starts a job that gives a topic a replica on every broker.
+    Replicate {
+        topic: u32,
+    },
+    /// Cancels the newest job.
+    CancelJob,
     /// `yakt brokers can-stop`.
     CanStop {
         broker: i32,
@@ -214,6 +222,12 @@ pub(in crate::metadata) fn add_topics(schedule: &mut Schedule, actors: &[Actor])
     }
     if rng.random_ratio(1, 5) && !actors.contains(&Actor::Upgrader) {
         schedule.add(start_millis(actors) + 1_000, vec![Action::KafkaRule.into()]);
+    }
+    if rng.random_ratio(1, 3)
+        && !actors.contains(&Actor::Controllers)
+        && !actors.contains(&Actor::Upgrader)
+    {
+        schedule.add(2_000, vec![Action::DropEligible.into()]);
     }
 }
 

@@ -92,6 +92,12 @@ pub(super) fn tls(name: Option<&str>, hosts: &[String]) -> TlsOptions {
     options
 }
 
+/// The principal of `user`, as a broker writes it into an envelope.
+pub(super) fn principal_bytes(user: &str, has_token: bool) -> Vec<u8> {
+    let length = u8::try_from(user.len() + 1).expect("a short name");
+    [b"\0\0\x05User", &[length][..], user.as_bytes(), &[has_token.into(), 0]].concat()
+}
+
 /// The credential with [`PASSWORD`]. Its salted form is a constant, because PBKDF2 is slow.
 pub(super) fn known_credential(name: &str) -> ScramUpsertion {
     let salted = b"\xe6\x50\x91\x09\xc5\xc9\x24\x08\x31\x29\xc4\xc1\xc8\x83\x62\x15\

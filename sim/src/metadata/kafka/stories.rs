@@ -39,7 +39,7 @@ pub(in crate::metadata) fn add(schedule: &mut Schedule, actors: &[Actor]) {
             (at, topic) = (left_out(schedule, rng, at, topic), topic + 1);
             continue;
         }
-        let story = match rng.random_range(0..12) {
+        let story = match rng.random_range(0..15) {
             _ if rescue == Some(faults::Fault::RestoreBackup) => backup(rng, topic),
             0 | 1 => missed_move(rng, topic, schedule.settings.nodes),
             // Kafka's controller accepts these configs.
@@ -48,6 +48,8 @@ pub(in crate::metadata) fn add(schedule: &mut Schedule, actors: &[Actor]) {
             5 => longer_log(rng, topic, session_millis(actors).into()),
             6 => moved_folders(rng, topic),
             7 | 8 => power_cut(rng, topic),
+            9 | 10 => lowered_minimum(rng, topic),
+            11 => unfinished_job(rng, topic),
             _ => last_replica(rng, topic),
         };
         schedule.add(at, story);
@@ -172,6 +174,45 @@ fn last_replica(rng: &mut SeededRng, topic: u32) -> Vec<Step> {
         steps.extend([mend(broker), Step::Wait(pick(rng, &[0, 500, 4_000]))]);
     }
     steps.push(produce(topic));
+    steps
+}
+
+/// A follower leaves a full ISR. For a while, a lower minimum lets the leader commit alone. Then the
+/// leader crashes, and only its log has all messages.
+fn lowered_minimum(rng: &mut SeededRng, topic: u32) -> Vec<Step> {
+    let brokers = shuffled(rng)[..2].to_vec();
+    let mut steps = filled(topic, &brokers, "2", "false");
+    steps.extend([begin(brokers[1], Fault::Stop), Step::Wait(1_000)]);
+    steps.extend([
+        configure(Some(topic), ISR_MIN, "1"),
+        produce(topic),
+        configure(Some(topic), ISR_MIN, "2"),
+    ]);
+    steps.extend([begin(brokers[0], Fault::Kill), mend(brokers[0]), Step::Wait(4_500)]);
+    // It has registered as crashed, but is down again when the follower returns.
+    steps.extend([
+        begin(brokers[0], Fault::Kill),
+        mend(brokers[1]),
+        Step::Wait(pick(rng, &[0, 6_000, 6_000])),
+    ]);
+    steps.push(mend(brokers[0]));
+    steps.push(produce(topic));
+    steps
+}
+
+/// One target of a job never catches up. The others do, get messages, and stop. Then the operator
+/// cancels the job, and the leader may lose its power.
+fn unfinished_job(rng: &mut SeededRng, topic: u32) -> Vec<Step> {
+    let brokers = shuffled(rng);
+    let mut steps = filled(topic, &brokers[..1], "2", "false");
+    steps.extend([begin(brokers[1], Fault::Isolate), Action::Replicate { topic }.into()]);
+    steps.extend([Step::Wait(3_000), produce(topic)]);
+    steps.extend(brokers[2..].iter().flat_map(|id| [begin(*id, Fault::Stop), Step::Wait(600)]));
+    steps.extend([
+        Action::CancelJob.into(),
+        begin(brokers[0], pick(rng, &[Fault::LosePower, Fault::Pause])),
+    ]);
+    steps.extend(brokers.into_iter().map(mend));
     steps
 }
 

@@ -7,6 +7,7 @@
 //!   good once the checks are enforced.
 //! - Nodes renew their certificates, and load a new key, without a restart or an election.
 //! - A revocation that one node has read holds at all nodes, also without its file.
+//! - At Kafka's port, each certificate and each forwarded client has only its own rights.
 //! - No start lets strangers in by mistake, or founds a second cluster: see `starts`.
 //! - A restore brings no token back, and works under a new key: see `restores`.
 
@@ -16,6 +17,7 @@ use std::time::Duration;
 use axum::http::{Method, StatusCode};
 use rand::RngExt;
 use serde_json::Value;
+use yakt::access::AccessRole;
 use yakt::env::rt;
 use yakt::node::NodeOptions;
 use yakt::transport::TlsMode;
@@ -66,6 +68,12 @@ pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
     stranger.leave()?;
     let run = run.finish(workload).await?;
     restores::play(&run, &ring, saved, &revoked).await?;
+    #[cfg(not(test))]
+    {
+        let (options, certificate) =
+            (restores::keyed(&ring.newest()), |role| ring.certificate(role).0);
+        super::kafka::keyed::check_rights(&world.beside(), options, certificate).await?;
+    }
     Ok(run)
 }
 
@@ -140,7 +148,8 @@ async fn outlive_certificates(run: &Run, lifetime: Duration) -> Result<(), Viola
 /// One node has the list for a while. Then a node restarts. Returns the revoked client.
 async fn revoke_at_one_node(run: &mut Run, ring: &Ring) -> Result<Caller, Violation> {
     let (size, world) = (run.cluster.size(), run.cluster.world().clone());
-    let ((tls, list), read) = (ring.revocable_client(), (Method::GET, "/get_active_brokers"));
+    let ((tls, list), read) =
+        (ring.certificate(AccessRole::Read), (Method::GET, "/get_active_brokers"));
     let client = Caller { tls: Some(tls), ..Caller::PLAIN };
     client.expect(&world, 1..=size, read.clone(), StatusCode::OK).await?;
     let [informed, restarted] = [(); 2].map(|()| run.rng.random_range(1..=size));

@@ -57,7 +57,7 @@ async fn download(
     }
 }
 
-fn keyed(key: &ClusterKey) -> NodeOptions {
+pub(super) fn keyed(key: &ClusterKey) -> NodeOptions {
     let mut options = usual(1);
     options.tls = Some(tls_of(key));
     options

@@ -87,11 +87,11 @@ impl Ring {
         self.files.lock().lists.insert(id, list);
     }
 
-    /// The certificates of a reader, and a list that revokes them.
-    pub(super) fn revocable_client(&self) -> (TlsOptions, String) {
+    /// The certificates of a client with `role`, and a list that revokes them.
+    pub(super) fn certificate(&self, role: AccessRole) -> (TlsOptions, String) {
         let (key, always) = (self.newest(), Validity::new(Duration::ZERO, Duration::MAX));
-        let (signer, unit) = (key.signer().expect("an authority"), AccessRole::Read.unit());
-        let own = signer.issue("reader", &unit, &[], always, seeded(self.seed, u8::MAX));
+        let (signer, unit) = (key.signer().expect("an authority"), role.unit());
+        let own = signer.issue("client", &unit, &[], always, seeded(self.seed, u8::MAX));
         let own = own.expect("a certificate").expose().clone();
         let revoked = Certificate::all_in(&own).expect("a certificate");
         let list = signer.revoke("", &revoked, self.created).expect("a list");

@@ -9,7 +9,7 @@
 //! - That also holds for a request that began earlier, and waits for its body or for a leader.
 //! - A list of revoked certificates counts although it names the node, or another file is damaged.
 //! - Each role may call exactly the routes that the manual gives it.
-//! - An authority admits nobody after its end.
+//! - An authority or a token admits nobody after its end, even at a node that is cut off.
 //! - Expired, foreign and revoked credentials are refused with their cause, and change nothing.
 //! - A node with a certificate of a client, or of another authority, does not become a member.
 
@@ -67,10 +67,11 @@ pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
         roll(&mut run, |id| keys.set_stage(id, TlsMode::Require, true)).await?;
     }
     let visitor = Visitor { cluster: run.cluster.clone(), keys: Arc::clone(&keys) };
-    for number in 0..2 {
-        revoke_token(&mut run, &visitor, &format!("token-{number}")).await?;
+    // The second token takes the name of the revoked one.
+    for _ in 0..2 {
+        revoke_token(&mut run, &visitor, "token").await?;
     }
-    let (name, secret) = visitor.create_token("waiting").await?;
+    let (name, secret) = visitor.create_token("waiting", None).await?;
     let revoking = revoke_during_wait(&mut run, &visitor, &name, secret.clone());
     visitor.watch_until(Pass::Token(secret), revoking).await?;
     let former = keys.client(0, AccessRole::Admin, true);
@@ -93,6 +94,7 @@ pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
     visitor.try_role(&mut run.rng, 1).await?;
     revoke_amid_trouble(&mut run, &visitor).await?;
     outlive_authority(&run, &visitor).await?;
+    outlive_token(&mut run, &visitor).await?;
     intrude(&mut run, &keys).await?;
     run.finish(workload).await
 }
@@ -137,7 +139,7 @@ fn cut_off(run: &Run, id: NodeId) {
 }
 
 async fn revoke_token(run: &mut Run, visitor: &Visitor, name: &str) -> Result<(), Violation> {
-    let (name, secret) = visitor.create_token(name).await?;
+    let (name, secret) = visitor.create_token(name, None).await?;
     visitor.is_admitted(Pass::Token(secret.clone())).await?;
     let slow = visitor.linger(Pass::Token(secret.clone()), 1..=run.cluster.size()).await?;
     let disturbed = disturb(run).await?;
@@ -212,6 +214,19 @@ async fn outlive_authority(run: &Run, visitor: &Visitor) -> Result<(), Violation
     let left = end.saturating_sub(clocks().min().unwrap_or_default());
     rt::sleep::<SimEnv>(left + RELOAD_TIME).await;
     visitor.is_refused(pass, "expired").await
+}
+
+/// A token ends while one node is cut off, and so applies no command.
+async fn outlive_token(run: &mut Run, visitor: &Visitor) -> Result<(), Violation> {
+    const SECONDS: u64 = 6;
+    let pass = Pass::Token(visitor.create_token("brief", Some(SECONDS)).await?.1);
+    visitor.is_admitted(pass.clone()).await?;
+    let id = run.rng.random_range(1..=run.cluster.size());
+    cut_off(run, id);
+    rt::sleep::<SimEnv>(Duration::from_secs(SECONDS + 1)).await;
+    visitor.is_refused(pass, "expired").await?;
+    run.cluster.world().net().heal();
+    run.cluster.settle_under_load(run.cluster.size()).await.map(drop)
 }
 
 /// Replaces the authority in the manual's three steps. In half of the runs, a node fails in each.

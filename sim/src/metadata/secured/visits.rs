@@ -114,10 +114,15 @@ impl Visitor {
     }
 
     /// Returns the token's name and secret. After a lost answer, the next attempt needs another name.
-    pub(super) async fn create_token(&self, name: &str) -> Result<(String, Secret), Violation> {
+    pub(super) async fn create_token(
+        &self,
+        name: &str,
+        lifetime_seconds: Option<u64>,
+    ) -> Result<(String, Secret), Violation> {
         let mut failure = None;
         for attempt in 0..ATTEMPTS {
-            let request = TokenRequest::new(format!("{name}-{attempt}"), AccessRole::Write);
+            let mut request = TokenRequest::new(format!("{name}-{attempt}"), AccessRole::Write);
+            request.lifetime_seconds = lifetime_seconds;
             match self
                 .visit(Pass::Token(admin()), async move |all, _| all.add_token(&request).await)
                 .await?

@@ -163,6 +163,7 @@ impl Run {
         cluster.kill(node);
         rt::sleep::<SimEnv>(PAUSE).await;
         self.expect(at, &Promotion.request(node), "not_now").await?;
+        self.drill_bare_majority(at, node).await?;
         cluster.set_non_voter(node, false);
         cluster.relocate(node);
         cluster.start(node);
@@ -184,6 +185,25 @@ impl Run {
         cluster.set_non_voter(node, true);
         cluster.start(node);
         Ok(())
+    }
+
+    /// A dead non-voter counts in no majority. So a voter can go if a bare majority of the others runs.
+    async fn drill_bare_majority(&self, at: NodeId, non_voter: NodeId) -> Drilled {
+        let cluster = &self.cluster;
+        let others: Vec<_> =
+            (1..=cluster.size()).filter(|id| ![at, non_voter].contains(id)).collect();
+        let (leaving, dead) = (others[0], &others[1..=(others.len() - 1) / 2]);
+        for id in dead {
+            cluster.kill(*id);
+        }
+        rt::sleep::<SimEnv>(PAUSE).await;
+        self.remove_running(at, leaving).await?;
+        for id in dead {
+            cluster.start(*id);
+        }
+        cluster.release(leaving);
+        let is_back = || cluster.voters(at).is_some_and(|it| it.contains(&leaving));
+        self.until("a removed voter does not return", is_back).await
     }
 
     /// Removes `node`, which must then stop. It stays down until its release.

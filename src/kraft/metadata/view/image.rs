@@ -13,6 +13,7 @@ use crate::kraft::metadata::{
     ProducerIdsRecord, Record, RegisterBrokerRecord, RegistrationChangeBrokerRecord, SnapshotKind,
     TopicRecord,
 };
+use crate::probe::buggify;
 
 /// Number of slots that a reader of a snapshot copies at a time.
 const SLOTS_IN_GROUP: usize = 256;
@@ -119,7 +120,8 @@ fn slots_of(state: Arc<State>, topic: TopicNumber) -> impl Iterator<Item = Slot>
     let mut next = Some(PartitionId::MIN);
     let groups = std::iter::from_fn(move || {
         let mut slots = state.partitions.of_topic(topic, next?);
-        let group: Vec<_> = slots.by_ref().take(SLOTS_IN_GROUP).map(|(_, slot)| slot).collect();
+        let count = if buggify!("an image copies one slot at a time") { 1 } else { SLOTS_IN_GROUP };
+        let group: Vec<_> = slots.by_ref().take(count).map(|(_, slot)| slot).collect();
         next = slots.next().map(|(id, _)| id);
         Some(group)
     });

@@ -109,6 +109,14 @@ impl Crew {
         }
     }
 
+    pub(super) async fn drop_eligible(&self) {
+        const SAFE_DOWNGRADE: i8 = 2;
+        let name = "eligible.leader.replicas.version".to_owned();
+        let update =
+            FeatureUpdate { name, level: 0, upgrade_type: SAFE_DOWNGRADE, ..Default::default() };
+        self.ask(UpdateFeaturesRequest { updates: vec![update], ..Default::default() }).await;
+    }
+
     pub(super) async fn raise_levels(&self) -> Result<(), String> {
         self.upgrade_brokers().await;
         for id in

@@ -5,7 +5,8 @@
 //! 3. Every partition with messages gets all replicas in sync, and acknowledges another message.
 //! 4. Every replica has all messages that must survive.
 //! 5. In some runs, a [broker has a fault](super::findings) that the health must name.
-//! 6. In some runs, [plans and a repair](super::plans) must fit the brokers' disks.
+//! 6. In some runs, [plans and a repair](super::plans) must fit the brokers' disks. In others, the
+//!    leader loses its followers for two sessions.
 //! 7. Without brokers, the log gets a no-op. One run in four waits for it.
 
 use std::time::Duration;
@@ -51,6 +52,31 @@ impl Crew {
             cluster.wait_for(RETURN_LIMIT, || self.site.judged(|judge| judge.check_idle())).await?;
         }
         Ok(())
+    }
+
+    /// The brokers keep sending heartbeats while the leader has no followers, so none may be fenced.
+    pub(super) async fn check_outage(&self) -> Result<(), Violation> {
+        let (site, cluster) = (&self.site, &self.site.cluster);
+        let session = Duration::from_millis(site.security.session_millis.into());
+        // A node with a damaged disk may stop at any time.
+        if cluster.has_rotten() || site.has_controllers() {
+            return Ok(());
+        }
+        let leader = cluster.wait_for_leader().await?;
+        let followers = (1..=cluster.size()).filter(|id| *id != leader);
+        followers.clone().for_each(|id| cluster.kill(id));
+        rt::sleep::<SimEnv>(2 * session).await;
+        followers.for_each(|id| cluster.start(id));
+        let is_fenced =
+            |id: &i32| site.look(|image| Some(image.brokers.get(id)?.is_fenced)) == Some(true);
+        // The wait ends with an error if no broker is fenced.
+        let fenced = || (1..=BROKERS).find(is_fenced).ok_or(String::new());
+        match cluster.wait_for(session, fenced).await {
+            Ok(id) => Err(Violation::safety(format!(
+                "sessions: the live broker {id} is fenced after an outage"
+            ))),
+            Err(_) => Ok(()),
+        }
     }
 
     async fn await_recovery(&self, upgrades: bool) -> Result<(), Violation> {

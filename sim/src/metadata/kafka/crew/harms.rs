@@ -16,6 +16,7 @@ use super::super::site::healing::DECISION_NANOS;
 use super::super::space::{ROOMY_PERCENT, UNIT};
 use super::Crew;
 use super::healing::{HEALING_LIMIT, REST, any_broker, is_idle};
+use crate::metadata::fleet::wire::Key;
 use crate::metadata::jobs::{self, Brokers, steer};
 use crate::metadata::model::Model;
 use crate::record::Violation;
@@ -30,16 +31,29 @@ const PLANNED_PERCENT: u64 = 90;
 
 type Checked = Result<(), Violation>;
 
+/// An event after which the wait for a broker that is down begins again.
+enum Interruption {
+    Hold,
+    Maintenance,
+    Election,
+}
+
 impl Crew {
+    /// Any 13 consecutive seeds play all stories.
     pub(super) async fn do_harm(&self) -> Checked {
-        match self.site.cluster.world().draw() % 8 {
+        match madsim::runtime::Handle::current().seed() % 13 {
             0 => self.lose_broker_for_good().await,
             1 => self.fill_disk_during_copy().await,
             2 => self.lose_directory_for_good().await,
-            3 => self.interrupt_wait().await,
-            4 => self.restart_after_cancel().await,
-            5 | 6 => self.move_among_tight_volumes().await,
-            _ => Ok(()),
+            3 => self.interrupt_wait(Interruption::Hold).await,
+            4 => self.interrupt_wait(Interruption::Maintenance).await,
+            5 => self.interrupt_wait(Interruption::Election).await,
+            6 | 7 => self.restart_after_cancel().await,
+            8 => self.move_among_tight_volumes(true).await,
+            9 => self.move_among_tight_volumes(false).await,
+            10 => self.turn_off_during_copy().await,
+            11 => self.lose_target_twice().await,
+            _ => self.lose_two_brokers().await,
         }
     }
 
@@ -57,28 +71,33 @@ impl Crew {
         (1..=BROKERS).for_each(|id| self.change_space(id, |it| it.is_stalled = is_stalled));
     }
 
-    /// A broker is down, and the wait for it must begin again: after a hold, after its maintenance, or
-    /// under a new leader.
-    async fn interrupt_wait(&self) -> Checked {
+    /// A broker is down, and the wait for it must begin again.
+    async fn interrupt_wait(&self, by: Interruption) -> Checked {
         let (cluster, down) = (&self.site.cluster, any_broker().cast_signed());
         let (other, due) = (down % BROKERS + 1, Duration::from_nanos(DECISION_NANOS));
         self.enlarge_disks();
         self.insist(json!({ "afterMs": 8_000 }), |it| it.jobs.healing.after_ms == 8_000).await?;
         self.begin(down, Fault::Kill);
-        match below(3) {
-            0 => {
+        match by {
+            Interruption::Hold => {
                 self.begin(other, Fault::Kill);
                 rt::sleep::<SimEnv>(due).await;
                 self.mend(other, Some(Fault::Kill));
             }
-            1 => {
+            Interruption::Maintenance => {
                 let is_unmarked = |it: &Model| it.jobs.healing.maintenance.is_empty();
                 self.insist(json!({ "beginMaintenance": [down] }), |it| !is_unmarked(it)).await?;
                 rt::sleep::<SimEnv>(due).await;
                 self.insist(json!({ "endMaintenance": [down] }), is_unmarked).await?;
             }
-            _ => {
-                rt::sleep::<SimEnv>(Duration::from_secs(9)).await;
+            Interruption::Election => {
+                let is_fenced = || {
+                    let stays = || format!("sessions: the dead broker {down} stays active");
+                    self.model().is_active(down.cast_unsigned()).then(stays).map_or(Ok(()), Err)
+                };
+                cluster.wait_for(HEALING_LIMIT, is_fenced).await?;
+                // Most of the wait is over, so only a new one explains a late job.
+                rt::sleep::<SimEnv>(Duration::from_secs(5)).await;
                 let leader = cluster.wait_for_leader().await?;
                 cluster.kill(leader);
                 cluster.start(leader);
@@ -86,6 +105,75 @@ impl Crew {
         }
         rt::sleep::<SimEnv>(REST).await;
         self.mend(down, Some(Fault::Kill));
+        jobs::wind_up(self).await
+    }
+
+    /// Healing may act while two brokers are down. Each of them has its own wait.
+    async fn lose_two_brokers(&self) -> Checked {
+        let (first, settings) =
+            (any_broker().cast_signed(), json!({ "afterMs": 8_000, "maxDown": 2 }));
+        let both = [first, first % BROKERS + 1];
+        self.enlarge_disks();
+        self.insist(settings, |it| it.jobs.healing.after_ms == 8_000).await?;
+        for id in both {
+            self.begin(id, Fault::Kill);
+            rt::sleep::<SimEnv>(Duration::from_secs(5)).await;
+        }
+        rt::sleep::<SimEnv>(REST).await;
+        for id in both {
+            self.mend(id, Some(Fault::Kill));
+        }
+        jobs::wind_up(self).await
+    }
+
+    /// The new replicas of all running moves of large partitions.
+    fn copies(&self) -> Vec<(Key, u32)> {
+        let moves = self.model().jobs.all.into_values().flat_map(|job| job.moves);
+        let heavy = moves.filter(|(key, it)| {
+            self.site.disk(it.origin[0].cast_signed()).lock().bytes(*key) >= UNIT
+        });
+        heavy.flat_map(|(key, it)| it.added().map(|id| (key, id)).collect::<Vec<_>>()).collect()
+    }
+
+    /// Waits for a copy that makes no progress. Its partition may have no other broker to go to.
+    async fn stalled_copy(&self) -> Option<(Key, u32)> {
+        let copy = || self.copies().pop().ok_or(String::new());
+        self.site.cluster.wait_for(REACTION_LIMIT, copy).await.ok()
+    }
+
+    async fn turn_off_during_copy(&self) -> Checked {
+        self.enlarge_disks();
+        self.stall(true);
+        self.fill(any_broker(), 88);
+        self.stalled_copy().await;
+        self.insist(json!({ "enabled": false }), |it| !it.jobs.healing.is_on).await?;
+        self.stall(false);
+        jobs::wind_up(self).await
+    }
+
+    /// The target of a copy is down twice, each time for less than the job's patience.
+    async fn lose_target_twice(&self) -> Checked {
+        const PATIENCE: Duration = Duration::from_secs(10);
+        self.insist(json!({ "enabled": false }), |it| !it.jobs.healing.is_on).await?;
+        self.enlarge_disks();
+        self.stall(true);
+        let drain = json!({ "kind": "drain", "brokers": [any_broker()], "replanAfterMs": PATIENCE.as_millis() });
+        jobs::ask(self, Request::post("/start_job", drain)).await;
+        if let Some((key, target)) = self.stalled_copy().await {
+            for _ in 0..2 {
+                self.begin(target.cast_signed(), Fault::Kill);
+                rt::sleep::<SimEnv>(PATIENCE / 2).await;
+                if !self.copies().contains(&(key, target)) {
+                    let what = format!(
+                        "jobs: the copy of {key:?} to broker {target} is given up too early"
+                    );
+                    return Err(Violation::safety(what));
+                }
+                self.mend(target.cast_signed(), Some(Fault::Kill));
+                rt::sleep::<SimEnv>(PATIENCE).await;
+            }
+        }
+        self.stall(false);
         jobs::wind_up(self).await
     }
 
@@ -118,13 +206,13 @@ impl Crew {
 
     /// Each volume has its own room, and nothing grows. Then one disk is relieved, or one broker is
     /// drained. No volume that gets a copy may end above the manual's limit.
-    async fn move_among_tight_volumes(&self) -> Checked {
-        let (source, is_drain) = (any_broker().cast_signed(), below(2) == 0);
+    async fn move_among_tight_volumes(&self, is_drain: bool) -> Checked {
+        let source = any_broker().cast_signed();
         let limit = if is_drain { PLANNED_PERCENT } else { ROOMY_PERCENT };
         self.insist(json!({ "enabled": false }), |it| !it.jobs.healing.is_on).await?;
         for id in 1..=BROKERS {
             for place in 0..self.site.committed(id).len() {
-                let percent = limit - [1, 4, 8, 40][below(4)];
+                let percent = limit - [1, 1, 4, 8, 40][below(4 + usize::from(is_drain))];
                 self.resize(id, place, if id == source { 88 } else { percent }, true);
             }
         }
@@ -213,25 +301,17 @@ impl Crew {
     async fn fill_disk_during_copy(&self) -> Checked {
         let (cluster, full) = (&self.site.cluster, any_broker());
         self.enlarge_disks();
-        let copies = || {
-            let moves = self.model().jobs.all.into_values().flat_map(|job| job.moves);
-            let heavy = moves.filter(|(key, it)| {
-                self.site.disk(it.origin[0].cast_signed()).lock().bytes(*key) >= UNIT
-            });
-            heavy.flat_map(|(_, it)| it.added().collect::<Vec<_>>()).collect::<Vec<_>>()
-        };
         self.stall(true);
         self.fill(full, 88);
-        // Its partitions may have no other broker to go to. The check of the warnings judges that.
-        let target = cluster.wait_for(REACTION_LIMIT, || copies().pop().ok_or(String::new())).await;
-        if let Ok(target) = target {
+        // Without a copy, the check of the warnings judges whether one is possible.
+        if let Some((_, target)) = self.stalled_copy().await {
             if cluster.world().draw().is_multiple_of(8) {
                 self.await_blocked_job().await?;
             }
             self.fill(target, 100);
             let is_given_up = || {
                 let goes_on = || format!("disks: a copy goes on that will fill broker {target}");
-                copies().contains(&target).then(goes_on).map_or(Ok(()), Err)
+                self.copies().iter().any(|it| it.1 == target).then(goes_on).map_or(Ok(()), Err)
             };
             cluster.wait_for(REACTION_LIMIT, is_given_up).await?;
             yakt::sometimes!("a copy that no longer fits is given up", true);

@@ -130,6 +130,7 @@ impl Crew {
             // A node with a damaged disk may stop at any time.
             if !cluster.has_rotten() {
                 self.check_warnings().await?;
+                self.check_racks().await?;
                 self.do_harm().await?;
             }
             self.insist(json!({ "enabled": false }), |it| !it.jobs.healing.is_on).await?;

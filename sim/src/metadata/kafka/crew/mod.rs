@@ -12,10 +12,11 @@ use super::configs::Values;
 use super::ledger::{DATA, key};
 use super::plan::{Action, Fault};
 use super::requests;
-use super::site::{Site, pause};
+use super::site::{BROKERS, Site, pause};
 use crate::cluster::service::Pinned;
 use crate::load::Session;
 use crate::load::operation::Operation;
+use crate::metadata::jobs::{Brokers, steer};
 use crate::record::request::Request;
 use crate::world::env::SimEnv;
 use crate::world::runtime::spawn;
@@ -138,6 +139,16 @@ impl Crew {
                     json!({ "kind": "drain", "brokers": [broker] }),
                 ))
                 .await;
+            }
+            Action::DropEligible => self.drop_eligible().await,
+            Action::Replicate { topic } => {
+                let job = json!({ "kind": "replicate", "topic": name(topic), "replicationFactor": BROKERS });
+                self.send(Request::post("/start_job", job)).await;
+            }
+            Action::CancelJob => {
+                if let Some(id) = self.model().jobs.all.into_keys().next_back() {
+                    self.send(steer(id, "cancel")).await;
+                }
             }
             // The end of the run asks again, and demands a success.
             Action::RaiseLevels => drop(self.raise_levels().await),

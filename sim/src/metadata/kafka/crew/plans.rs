@@ -15,6 +15,7 @@ use yakt::metadata::{BrokerId, PartitionId, Uuid};
 use super::super::disk::below;
 use super::super::ledger::DATA;
 use super::super::site::BROKERS;
+use super::super::site::healing::{is_crowded, is_open};
 use super::super::volumes::{MESSAGE_BYTES, VOLUME_BYTES};
 use super::super::{process, requests};
 use super::{Crew, RETURN_LIMIT};
@@ -75,11 +76,12 @@ fn judge(
 }
 
 impl Crew {
-    /// One run in four has full disks, and one in eight loses a broker.
+    /// One run in four has full disks. One in eight loses a broker, and one in four all followers.
     pub(super) async fn check_plans(&self) -> Result<(), Violation> {
         match madsim::runtime::Handle::current().seed() / 8 % 8 {
             0 | 4 => self.check_full_disks().await,
             1 => self.check_repair().await,
+            2 | 6 => self.check_outage().await,
             _ => Ok(()),
         }
     }
@@ -155,6 +157,27 @@ impl Crew {
             );
             judge(&plan, size, &free)
                 .map_err(|what| Violation::safety(format!("plans: {what}: {plan:?}")))?;
+        }
+        Ok(())
+    }
+
+    /// Each rack has two working brokers, so no drain of one of them needs to give up a rack.
+    pub(super) async fn check_racks(&self) -> Result<(), Violation> {
+        let model = self.model();
+        if !(1..=self.count()).all(|id| is_open(&model, id)) {
+            return Ok(());
+        }
+        let crowds =
+            |ids: &[BrokerId]| is_crowded(&ids.iter().map(|id| id.get()).collect::<Vec<_>>());
+        for id in 1..=BROKERS {
+            let path = format!("/plan_moves?drain={id}");
+            let plan: MovePlan = self.call(|client| async move { client.get(&path).await }).await?;
+            yakt::sometimes!("a drain's plan is compared with the racks", !plan.moves.is_empty());
+            if let Some(it) =
+                plan.moves.iter().find(|it| crowds(&it.target) && !crowds(&it.replicas))
+            {
+                return Err(Violation::safety(format!("plans: a drain gives up a rack: {it:?}")));
+            }
         }
         Ok(())
     }

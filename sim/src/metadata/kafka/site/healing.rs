@@ -41,6 +41,11 @@ pub(in super::super) fn is_crowded(replicas: &[u32]) -> bool {
     replicas.len() > 1 && replicas.iter().all(|id| rack(*id) == rack(replicas[0]))
 }
 
+/// Whether broker `id` may get new replicas.
+pub(in super::super) fn is_open(model: &Model, id: u32) -> bool {
+    model.is_active(id) && !model.is_cordoned(id) && !model.jobs.cordons.contains(&id)
+}
+
 /// The times of an entry of the log.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct EntryTime {
@@ -113,11 +118,8 @@ fn observe(model: &Model, harm: Harm) -> (bool, bool) {
             (has_failed, model.is_active(id) && !has_failed)
         }
         (JobScope::Racks, _) => {
-            let is_open = |id: &u32| {
-                model.is_active(*id) && !model.is_cordoned(*id) && !model.jobs.cordons.contains(id)
-            };
             let crowded = model.partitions.iter().any(|it| is_crowded(&it.target()));
-            (crowded, !crowded || !(1..=BROKERS.cast_unsigned()).all(|id| is_open(&id)))
+            (crowded, !crowded || !(1..=BROKERS.cast_unsigned()).all(|id| is_open(model, id)))
         }
         _ => (true, true),
     }

@@ -15,7 +15,7 @@ use yakt::internal::kafka::protocol::tokens::{
     Renewer,
 };
 
-use super::super::security::{PASSWORD, known_credential, token_password};
+use super::super::security::{PASSWORD, known_credential, principal_bytes, token_password};
 use super::draw::Draw;
 
 /// The users whose rights depend on ACLs.
@@ -52,9 +52,7 @@ impl Draw {
     pub(super) fn envelope(&mut self, frame: &[u8]) -> EnvelopeRequest {
         let user = if self.one_in(3) { self.user() } else { self.mostly("root", &["ANONYMOUS"]) };
         let user = self.suited.clone().unwrap_or_else(|| user.to_owned());
-        let length = u8::try_from(user.len() + 1).expect("a short name");
-        let principal =
-            [b"\0\0\x05User", &[length][..], user.as_bytes(), &[self.slips().into(), 0]].concat();
+        let principal = principal_bytes(&user, self.slips());
         let address = match self.pick(&ADDRESSES).parse().expect("an address") {
             IpAddr::V4(it) => it.octets().to_vec(),
             IpAddr::V6(it) => it.octets().to_vec(),
