@@ -40,7 +40,7 @@ pub mod metadata {
 
 pub mod play {
     pub use crate::play::run::Run;
-    pub use crate::play::scenario::{Scenario, Script, Scripted, Sut};
+    pub use crate::play::scenario::{Scenario, Script, Scripted, Sut, start_from};
     pub use crate::play::{Wants, find, of, play};
 }
 

@@ -5,6 +5,7 @@
 
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use yakt::App;
@@ -58,7 +59,7 @@ mod sums {
 }
 
 /// Starts a cluster of one node.
-async fn start<M: Machine>(world: &World) -> Node<SimEnv, M> {
+pub(crate) async fn start<M: Machine>(world: &World) -> Node<SimEnv, M> {
     let (started, node) = tokio::sync::oneshot::channel();
     drop(world.start("n1", move |env| {
         let node = Node::new(env, NodeOptions::new(1, "n1:5010", "n1:5011", "/data"));
@@ -74,6 +75,9 @@ fn rehearse(total: u64, arguments: &str) -> (i32, String) {
         let world = World::new(WorldConfig::default());
         let node = start::<Sum<1>>(&world).await;
         node.propose(&total, None, REQUEST_DEADLINE).await.unwrap();
+        // A cluster in production is much older than a run.
+        yakt::env::rt::sleep::<SimEnv>(Duration::from_mins(15)).await;
+        node.propose(&0, None, REQUEST_DEADLINE).await.unwrap();
         node.backup().await.unwrap()
     });
     let (dir, file) = (Path::new(env!("CARGO_TARGET_TMPDIR")), format!("sum-{total}.backup"));

@@ -13,10 +13,10 @@ use yakt::node::{LeaderService, Node, NodeId, REQUEST_DEADLINE, ServiceFuture};
 
 use yakt::http::Problem;
 use yakt_sim::internal::check::RECOVERY_LIMIT;
-use yakt_sim::internal::play::{Script, Wants, find, play};
+use yakt_sim::internal::play::{Script, Wants, find, play, start_from};
 use yakt_sim::internal::record::{NODES, Outcome, Site, Verdict};
 use yakt_sim::internal::subject::system;
-use yakt_sim::{Answer, Call, Effect, SeededRng, SimEnv, Subject};
+use yakt_sim::{Answer, Call, Effect, SeededRng, SimEnv, Subject, World, WorldConfig, simulate};
 
 /// The sum of all increments, and their count. All subjects share this machine, because each
 /// machine compiles a node's code again.
@@ -95,6 +95,10 @@ impl Subject for Counting {
     fn step(count: &u64, call: &Call<u64>) -> Option<u64> {
         let count = count + call.operation;
         call.body().is_none_or(|answer: u64| answer == count).then_some(count)
+    }
+
+    fn model_of(&self, state: &Counter, _object: &str) -> Option<u64> {
+        Some(state.0)
     }
 
     fn progress(count: &u64) -> u64 {
@@ -193,6 +197,33 @@ fn outcome(scenario: &str, subject: impl Subject) -> Outcome {
     let system = system(subject, "sim".to_owned());
     let script = Script::Seed(find(system, scenario).unwrap(), 1);
     play(system, script, Wants::default()).outcome
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "a process has only one file to start from")]
+fn the_model_continues_from_a_backup_and_still_finds_a_bug() {
+    const FILE: &str = "YAKT_TEST_BACKUP";
+    if let Some(file) = std::env::var_os(FILE) {
+        start_from(system(Counting(Broken::None), String::new()), file.as_ref()).unwrap();
+        let verdict = |broken| {
+            let system = system(Counting(broken), String::new());
+            let script = Script::Seed(find(system, "incident").unwrap(), 2);
+            play(system, script, Wants::default()).outcome.verdict
+        };
+        assert_eq!(verdict(Broken::None), Verdict::Clean);
+        assert!(format!("{:?}", verdict(Broken::Sum)).contains("linearizability"));
+        return;
+    }
+    let backup = simulate(1, || async {
+        let node = crate::incident::start::<Counter>(&World::new(WorldConfig::default())).await;
+        node.propose(&(1_000, false), None, REQUEST_DEADLINE).await.unwrap();
+        node.backup().await.unwrap()
+    });
+    let file = concat!(env!("CARGO_TARGET_TMPDIR"), "/counter.backup");
+    std::fs::write(file, backup).unwrap();
+    let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+    let output = child.arg("the_model_continues_from_a_backup").env(FILE, file).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
 }
 
 #[test]

@@ -232,8 +232,13 @@ impl Stage {
                 let stamp = Duration::from_micros(applied.state.last_stamp().micros());
                 // A command's timestamp must not be earlier than the slowest voter's clock. So the
                 // first leader must read these clocks before it stamps a command.
-                let first = applied.state.earliest_stamp().unwrap_or(applied.state.last_stamp());
-                let first = Duration::from_micros(first.micros());
+                // The stamps in the state of a report or a backup are from the real cluster.
+                let first = match crate::incident::state().map(|it| it.summary().time) {
+                    Some(own) => Some(applied.state.last_stamp()).filter(|it| *it > own),
+                    None => applied.state.earliest_stamp().or(Some(applied.state.last_stamp())),
+                };
+                let first =
+                    Duration::from_micros(first.map_or(0, yakt::machine::Timestamp::micros));
                 let earliest = *self.earliest_clock.lock();
                 if first + CLOCK_LEAD_MAX + TIME_SLACK < earliest && first > Duration::ZERO {
                     self.cluster.watch().report(Violation::safety(format!(

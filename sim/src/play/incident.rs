@@ -86,7 +86,9 @@ fn draw(system: Sut, name: &'static str, incident: &Incident, seed: u64) -> Sche
         is_varied: false,
     };
     let mut schedule = theme.draw(system, seed);
-    let mut faults = Reenactment { incident, pace: &pace, rng: &mut rng }.faults(&troubles);
+    let keeps_ids = seed % 8 < 4;
+    let mut faults =
+        Reenactment { incident, pace: &pace, rng: &mut rng, keeps_ids }.faults(&troubles);
     let moments: Vec<_> = faults.iter().map(|it| it.at).collect();
     let has_drawn_faults = kind == 0 || (!is_faithful && troubles.is_empty());
     if has_drawn_faults {
@@ -222,22 +224,23 @@ struct Reenactment<'a> {
     incident: &'a Incident,
     pace: &'a Pace,
     rng: &'a mut SeededRng,
+    /// A simulated election may have another winner. Either the operator corrects that, and each
+    /// fault strikes its recorded node. Or the nodes exchange their parts.
+    keeps_ids: bool,
 }
 
 impl Reenactment<'_> {
     fn faults(&mut self, troubles: &[Trouble]) -> Vec<Planned> {
         let (leaders, size) = (self.incident.leaders(), self.incident.size());
         let leader_at = |time| leaders.iter().rfind(|it| it.0 <= time).map(|it| it.1);
-        // A simulated election may have another winner. Either the operator corrects that, or the
-        // nodes exchange their parts.
-        let keeps_ids = self.rng.random_bool(0.5);
+        let keeps_ids = self.keeps_ids;
         let first = troubles.first().and_then(|it| leader_at(it.from.saturating_sub(1)));
         let first = first.filter(|id| *id != 1).map(|id| Fault::Transfer { to: Target::Node(id) });
         let mut faults: Vec<_> = first.map(|fault| Planned { at: 0, fault }).into_iter().collect();
         let mut jumps_left = CLOCK_MILLIS_MAX;
         for trouble in troubles {
             let target = |node: NodeId| match leader_at(trouble.from.saturating_sub(1)) {
-                Some(leader) if leader == node => Target::Leader,
+                Some(leader) if !keeps_ids && leader == node => Target::Leader,
                 Some(leader) if !keeps_ids => Target::Follower((node + size - leader) % size),
                 _ => Target::Node(node),
             };
