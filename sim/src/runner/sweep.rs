@@ -246,6 +246,7 @@ struct Shared<'a> {
     /// The value of [`process::cpu_time`] at the start.
     cpu_time_before: Option<Duration>,
     next: AtomicU64,
+    failed: AtomicU64,
     stop: AtomicBool,
     explained: AtomicU32,
 }
@@ -262,7 +263,19 @@ impl Shared<'_> {
         }
         let place = self.next.fetch_add(1, Ordering::Relaxed);
         let (piece, seed, twice) = self.plan.pick(place)?;
-        Some(self.attempt(Case { place, scenario: piece.name(), seed }, piece, twice))
+        let attempt = self.attempt(Case { place, scenario: piece.name(), seed }, piece, twice);
+        // This thread counts the failure itself, or it would begin another run meanwhile.
+        if attempt
+            .as_ref()
+            .is_ok_and(|it| it.first.end.failure().is_some() || it.difference.is_some())
+        {
+            let failed = self.failed.fetch_add(1, Ordering::Relaxed) + 1;
+            self.stop.fetch_or(
+                self.plan.failures_max.is_some_and(|max| failed >= max),
+                Ordering::Relaxed,
+            );
+        }
+        Some(attempt)
     }
 
     fn attempt(&self, case: Case, piece: Piece, twice: bool) -> io::Result<Attempt> {
@@ -311,6 +324,7 @@ impl Runner {
             started: Instant::now(),
             cpu_time_before: process::cpu_time(),
             next: AtomicU64::new(0),
+            failed: AtomicU64::new(0),
             stop: AtomicBool::new(false),
             explained: AtomicU32::new(0),
         };
@@ -358,9 +372,6 @@ impl Shared<'_> {
                 }
                 Err(RecvTimeoutError::Timeout) => watch(&sweep, Event::Tick),
                 Err(RecvTimeoutError::Disconnected) => break,
-            }
-            if self.plan.failures_max.is_some_and(|max| sweep.failed >= max) {
-                self.stop.store(true, Ordering::Relaxed);
             }
         }
         sweep.stopped = if sweep.runs == self.plan.runs() {
