@@ -89,6 +89,8 @@ fn a_report_shows_a_crash_and_needs_no_leader() {
         "a report, not a backup",
     );
     refuses(&cluster, &["report", "incident.json"], "--force");
+    fs::write(cluster.directory.path().join("cut.json"), &alone.to_string()[..99]).unwrap();
+    refuses(&cluster, &["inspect", "cut.json", "--state"], "the report is incomplete");
 }
 
 /// Runs the simulator, which `cargo test` builds beside `yakt`. Returns its exit code and its output.
@@ -105,7 +107,7 @@ fn sim(cluster: &Cluster, line: &str) -> (i32, String) {
 #[test]
 #[ignore = "tier 2"]
 fn the_simulator_plays_the_commands_and_the_crash_of_a_report() {
-    let (cluster, _) = after_a_crash();
+    let (cluster, crashed) = after_a_crash();
     let read = |name| fs::read_to_string(cluster.directory.path().join(name)).unwrap();
     let manual = blocks::test(include_str!("../../docs/simulator/incidents.md"), "incident");
     let commands = report(&cluster, 1)["data"]["commands"].as_array().unwrap().clone();
@@ -115,12 +117,14 @@ fn the_simulator_plays_the_commands_and_the_crash_of_a_report() {
     }
     assert!(read("incident.html").contains("is down from about this time on"));
 
-    let schedule = sim(&cluster, "--start incident.json schedule --seed 1").1;
-    let faults: Value = serde_json::from_str(&schedule).unwrap();
-    let ends_leader =
-        |it: &Value| ["kill", "crash"].iter().any(|kind| it["fault"][kind]["target"] == "leader");
-    assert!(faults["faults"].as_array().unwrap().iter().any(ends_leader), "{schedule}");
-    fs::write(cluster.directory.path().join("one.json"), schedule).unwrap();
+    for (seed, target) in [(5, json!("leader")), (1, json!({ "node": crashed }))] {
+        let schedule = sim(&cluster, &format!("--start incident.json schedule --seed {seed}")).1;
+        let faults: Value = serde_json::from_str(&schedule).unwrap();
+        let ends_it =
+            |it: &Value| ["kill", "crash"].iter().any(|kind| it["fault"][kind]["target"] == target);
+        assert!(faults["faults"].as_array().unwrap().iter().any(ends_it), "{schedule}");
+        fs::write(cluster.directory.path().join("one.json"), schedule).unwrap();
+    }
     let (code, said) = sim(&cluster, "--start incident.json replay one.json --trace one.trace");
     assert!(
         code == 0 && said.contains("cargo sim --start incident.json replay one.json"),
@@ -138,6 +142,8 @@ fn the_simulator_plays_the_commands_and_the_crash_of_a_report() {
         ("replay one.json", "--start"),
         ("--start one.json run --seed 1", "neither a report nor a backup"),
         ("show now.backup", "no recorded events"),
+        ("replay incident.json", "a report, not a schedule"),
+        ("--start now.backup run --scenario incident_upgrade --seed 1", "previous version"),
     ] {
         let (code, said) = sim(&cluster, line);
         assert!(code == 2 && said.contains(reason), "{line}: {said}");

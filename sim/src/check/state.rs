@@ -112,6 +112,11 @@ impl StateCheck {
 
     fn compare_change(&mut self, node: NodeId, index: u64, change: u64) -> Checked {
         let (other, known) = *self.changes.entry(index).or_insert((node, change));
+        if known != change && other == node {
+            return Err(format!(
+                "the entry at index {index} changed node {node} differently after its restart"
+            ));
+        }
         if known != change {
             return Err(format!(
                 "the entry at index {index} changed nodes {other} and {node} differently"

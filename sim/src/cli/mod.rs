@@ -23,8 +23,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use yakt::internal::recovery::Report;
 
 use crate::faults::Schedule;
+use crate::faults::draw::is_upgrade;
 use crate::play::scenario::Sut;
 use crate::record::hosts::NODES_MAX;
 use crate::runner::{HANG_LIMIT, Kind, Piece, Runner};
@@ -193,6 +195,9 @@ fn exit_code(failure: Option<Kind>) -> u8 {
 fn piece(system: Sut, name: &str) -> Result<Piece, UsageError> {
     match crate::incident::current() {
         Some(_) if name == DEFAULT_SCENARIO => Ok(Piece::Scenario(crate::play::of(system)[0])),
+        Some(_) if is_upgrade(name) && crate::play::find(system, name).is_none() => {
+            Err(UsageError(format!("the scenario {name} needs a file of the previous version")))
+        }
         None if name.starts_with(crate::incident::SCENARIO) => {
             Err(UsageError(format!("the scenario {name} {NEEDS_START}")))
         }
@@ -214,6 +219,9 @@ fn read_schedule(path: &PathBuf) -> Result<Schedule, UsageError> {
     let of_file =
         |error: &dyn std::fmt::Display| UsageError(format!("{}: {error}", path.display()));
     let text = std::fs::read_to_string(path).map_err(|error| of_file(&error))?;
+    if Report::read(text.as_bytes()).is_ok() {
+        return Err(of_file(&"this is a report, not a schedule; name it with --start"));
+    }
     let schedule = Schedule::parse(&text).map_err(|error| of_file(&error))?;
     match (schedule.scenario.starts_with(crate::incident::SCENARIO), crate::incident::current()) {
         (true, None) => return Err(of_file(&format_args!("this schedule {NEEDS_START}"))),

@@ -63,8 +63,9 @@ pub(crate) fn recording(incident: &Incident, command: String) -> Recording {
             offending: false,
         }
     });
+    let begin = jiff::Timestamp::from_second((first / 1_000_000).cast_signed()).unwrap_or_default();
     Recording {
-        scenario: format!("the recorded events of {}", incident.file.display()),
+        scenario: format!("the recorded events of {}, from {begin}", incident.file.display()),
         command,
         verdict: RecordedVerdict { kind: "recorded".to_owned(), what: String::new() },
         nodes: incident.members.iter().map(|it| host(it.id)).collect(),

@@ -18,7 +18,7 @@ use crate::recovery::Summary;
 /// entries of its log, even if they are not known to be committed.
 #[derive(clap::Args)]
 pub(crate) struct Args<F: clap::Args> {
-    /// The data directory, the backup, or - for a backup on standard input
+    /// The data directory, the backup, or - for a backup on standard input. --state also reads a report
     #[arg(value_name = "DIR|FILE")]
     pub(crate) path: PathBuf,
     /// Print the description as JSON

@@ -123,12 +123,12 @@ fn read_state(file: &Path, allows_report: bool) -> Result<Backup, Failure> {
     let bytes =
         if file.as_os_str() == STANDARD_STREAM { read_input() } else { std::fs::read(file) };
     let mut bytes = bytes::Bytes::from(bytes.map_err(|error| about(name, error))?);
-    if let Some(Ok(report)) = Report::begins(&bytes).then(|| Report::read(&bytes)) {
-        if !allows_report {
-            let text = "this is a report, not a backup; `inspect --state` prints the state in it";
-            return Err(about(name, text));
-        }
+    if Report::begins(&bytes) && allows_report {
+        let report = Report::read(&bytes).map_err(|error| about(name, error))?;
         bytes = report.data.ok_or_else(|| about(name, "this report has no state"))?.state;
+    } else if Report::begins(&bytes) && Report::read(&bytes).is_ok() {
+        let text = "this is a report, not a backup; `inspect --state` prints the state in it";
+        return Err(about(name, text));
     }
     Backup::read(bytes).map_err(|error| about(name, error))
 }

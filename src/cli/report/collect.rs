@@ -46,7 +46,10 @@ pub(super) async fn ask_all(remote: &Endpoints, pages: &[&str]) -> Result<Vec<As
         });
         for (mut node, result) in join_all(asking).await {
             if let Err(error) = result {
-                node.failure = Some(error.to_string());
+                node.failure = Some(match &error {
+                    ClientError::NoAnswer(reason) => reason.clone(),
+                    other => other.to_string(),
+                });
                 first_error.get_or_insert(error);
             }
             let id = |node: &AskedNode| node.cluster().map(|it| (it.cluster_id, it.node));

@@ -26,6 +26,7 @@ const verdicts: Record<string, [words: string, tone: string]> = {
   liveness: ["Liveness violated", "bad"], crash: ["Crashed", "bad"], hang: ["Did not end", "bad"], undecided: ["Undecided", "warn"],
   recorded: ["Recorded events", "warn"],
 };
+const isRecorded = run.verdict.kind === "recorded";
 const [verdict, tone] = verdicts[run.verdict.kind] ?? [run.verdict.kind, "bad"];
 
 function Fact({ name, value, more }: { name: string; value: string; more?: string }) {
@@ -47,10 +48,10 @@ function Header() {
       </div>
       <dl class="facts">
         <Fact name="Scenario" value={run.scenario} />
-        {run.verdict.kind !== "recorded" && <Fact name="Seed" value={seed} />}
+        {!isRecorded && <Fact name="Seed" value={seed} />}
         {violation && <Fact name="Violated at" value={seconds(violation.at)} />}
-        <Fact name="Virtual time" value={seconds(total)} />
-        <Fact name="Requests" value={count(run.operations.length)} more={outcomes.join(", ")} />
+        <Fact name={isRecorded ? "Time" : "Virtual time"} value={seconds(total)} />
+        <Fact name={isRecorded ? "Commands" : "Requests"} value={count(run.operations.length)} more={isRecorded ? "" : outcomes.join(", ")} />
         <Fact name="Events" value={count(run.events.length)} />
         <Fact name="Messages" value={count(run.messages.length)} more={run.messages_left_out ? `the last of ${count(all)}` : ""} />
       </dl>
@@ -120,7 +121,7 @@ function Page() {
       <a class="skip" href="#main" onClick={(event) => { event.preventDefault(); document.getElementById("main")!.focus(); }}>Skip to the content</a>
       <header class="top">
         <span class="mark"><b>YAKt</b></span>
-        <span class="about">Simulated run{run.build && <small title={run.build}> {run.build}</small>}</span>
+        <span class="about">{isRecorded ? "Real cluster" : "Simulated run"}{run.build && <small title={run.build}> {run.build}</small>}</span>
         <ThemeButton />
       </header>
       <main id="main" tabIndex={-1}>
@@ -172,7 +173,7 @@ function Page() {
   );
 }
 
-document.title = `${verdict}: ${run.scenario}${run.verdict.kind === "recorded" ? "" : `, seed ${seed}`}`;
+document.title = `${verdict}: ${run.scenario}${isRecorded ? "" : `, seed ${seed}`}`;
 open();
 render(<Page />, document.getElementById("page")!);
 Object.assign(document.documentElement.dataset, {
