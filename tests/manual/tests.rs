@@ -99,14 +99,14 @@ fn the_bug_of_the_counter_is_found_shrunk_and_replayed() {
     let right = |args| run(&mut program("counter", &directory), args);
     let wrong = |args| run(program("counter", &directory).env("BUG", "1"), args);
 
-    let (code, said) = wrong("run --seed 1 --no-report");
+    let (code, said) = wrong("run --seed 3 --no-report");
     assert_eq!(code, SAFETY, "the bug is not found:\n{said}");
     assert!(
         said.contains("linearizability of the state") && said.contains("operation: 8"),
         "{said}"
     );
     assert!(said.lines().all(|line| line.len() < 200), "{said}");
-    let (code, said) = wrong("shrink --seed 1 --time 5s --out small.json");
+    let (code, said) = wrong("shrink --seed 3 --time 5s --out small.json");
     assert_eq!(code, 0, "{said}");
     let (code, said) = wrong("replay small.json --no-report");
     assert_eq!(code, SAFETY, "the small schedule does not fail:\n{said}");
