@@ -18,14 +18,14 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use openraft::vote::RaftLeaderId;
 use yakt::env::TokioEnv;
-use yakt::internal::codec;
-use yakt::internal::metadata::{Change, CreateTopic, State};
-use yakt::internal::raft::config::LOG_SEGMENT_BYTES;
-use yakt::internal::raft::storage::{LogStore, OpenFiles, Store};
-use yakt::internal::raft::wire::{self, Wired};
-use yakt::internal::raft::{EntryId, Leader, LogEntry, Payload, SharedProposal, TypeConfig};
 use yakt::machine::{Proposal, Timestamp};
 use yakt::metadata::Uuid;
+use yakt_base::codec;
+use yakt_cluster::raft::config::LOG_SEGMENT_BYTES;
+use yakt_cluster::raft::storage::{LogStore, OpenFiles, Store};
+use yakt_cluster::raft::wire::{self, Wired};
+use yakt_cluster::raft::{EntryId, Leader, LogEntry, Payload, SharedProposal, TypeConfig};
+use yakt_metadata::{Change, CreateTopic, State};
 
 /// Size of a record with one entry, in bytes. This is the smallest write.
 const RECORD_BYTES: usize = 512;

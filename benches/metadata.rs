@@ -8,12 +8,12 @@
 use std::hint::black_box;
 
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use yakt::internal::metadata::{
+use yakt::machine::{Replicated, Timestamp};
+use yakt::metadata::{BrokerId, LeaderChoice, RackId, SecurityProtocol, Uuid};
+use yakt_metadata::{
     Audience, Change, CreatePartition, CreateTopic, RegisterBroker, RegisterProducer, SnapshotKind,
     State, UpdateBroker,
 };
-use yakt::machine::{Replicated, Timestamp};
-use yakt::metadata::{BrokerId, LeaderChoice, RackId, SecurityProtocol, Uuid};
 
 /// Number of commands in one measurement. It is large enough to hide the clock's resolution.
 const COMMANDS: u64 = 1_000;

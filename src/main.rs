@@ -1,6 +1,8 @@
-//! The `yakt` command. Its code is in the library, in `src/cli`.
+//! The `yakt` command. Its code is in `src/tool`, which extends the crate in `src/cli`.
 
 use std::process::ExitCode;
+
+mod tool;
 
 /// Compared with glibc's allocator, mimalloc saves about 7 % of a busy node's processor time. It
 /// costs an idle node 1 MiB of memory.
@@ -8,5 +10,5 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    yakt::main_of_yakt()
+    tool::main()
 }

@@ -7,20 +7,20 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use yakt::env::TokioEnv;
-use yakt::internal::codec::encode_versioned;
-use yakt::internal::kafka::protocol::APIS;
-use yakt::internal::metadata::{Change, CreatePartition, CreateTopic, RegisterBroker, State};
-use yakt::internal::raft::network::frame;
-use yakt::internal::raft::network::message::{Call, Hello, Request, Response, Return};
-use yakt::internal::raft::storage::Identity;
-use yakt::internal::raft::wire::Wired;
-use yakt::internal::raft::{Ballot, EntryId, LogEntry, Payload, Peer, SharedProposal};
 use yakt::machine::{IdempotencyKey, Proposal, Replicated, Timestamp};
 use yakt::metadata::{LeaderChoice, SecurityProtocol, Uuid};
+use yakt_base::codec::encode_versioned;
+use yakt_cluster::raft::network::frame;
+use yakt_cluster::raft::network::message::{Call, Hello, Request, Response, Return};
+use yakt_cluster::raft::storage::Identity;
+use yakt_cluster::raft::wire::Wired;
+use yakt_cluster::raft::{Ballot, EntryId, LogEntry, Payload, Peer, SharedProposal};
+use yakt_controller::kafka::protocol::APIS;
 use yakt_fuzz::codec::{Kind, input};
 use yakt_fuzz::folder::{self, Files};
 use yakt_fuzz::frames::{self, Way};
 use yakt_fuzz::recovery::{STEP_BYTES, Step};
+use yakt_metadata::{Change, CreatePartition, CreateTopic, RegisterBroker, State};
 
 fn main() {
     codec();

@@ -6,13 +6,13 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use yakt::env::TokioEnv;
-use yakt::internal::codec::{decode_versioned, encode_versioned};
-use yakt::internal::metadata::{Change, State};
-use yakt::internal::raft::network::message::{Call, Hello, Return};
-use yakt::internal::raft::storage::Identity;
-use yakt::internal::raft::wire::Wired;
-use yakt::internal::raft::{Ballot, LogEntry, SnapshotMeta};
 use yakt::machine::{Applied, Proposal, Replicated};
+use yakt_base::codec::{decode_versioned, encode_versioned};
+use yakt_cluster::raft::network::message::{Call, Hello, Return};
+use yakt_cluster::raft::storage::Identity;
+use yakt_cluster::raft::wire::Wired;
+use yakt_cluster::raft::{Ballot, LogEntry, SnapshotMeta};
+use yakt_metadata::{Change, State};
 
 /// The type of the encoded value.
 #[derive(Clone, Copy, Debug)]

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
-use yakt::internal::kafka::folder::{BadFile, Export, Rescue, Source};
-use yakt::internal::kafka::protocol::batch::Batch;
-use yakt::internal::kafka::protocol::records::LogRecord;
-use yakt::internal::kafka::{KafkaOptions, inspect};
-use yakt::internal::metadata::State;
 use yakt::machine::{Machine, Timestamp};
+use yakt_controller::kafka::folder::{BadFile, Export, Rescue, Source};
+use yakt_controller::kafka::protocol::batch::Batch;
+use yakt_controller::kafka::protocol::records::LogRecord;
+use yakt_controller::kafka::{KafkaOptions, inspect};
+use yakt_metadata::State;
 
 const MARK: &[u8] = b"\n==> ";
 

@@ -17,9 +17,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, ReadBuf};
 use yakt::env::TokioEnv;
-use yakt::internal::raft::config::FRAME_BYTES_MAX;
-use yakt::internal::raft::network::frame;
-use yakt::internal::raft::network::message::{Call, Hello, Return};
+use yakt_cluster::raft::config::FRAME_BYTES_MAX;
+use yakt_cluster::raft::network::frame;
+use yakt_cluster::raft::network::message::{Call, Hello, Return};
 
 /// The direction of a stream.
 #[derive(Clone, Copy, Debug)]

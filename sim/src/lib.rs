@@ -1,11 +1,11 @@
 //! Simulates YAKt nodes in a world in which one seed determines every event.
 //!
-//! [`check!`] runs a [`yakt::App`] under random faults, and [`script!`] under those that you choose.
+//! [`check!`] runs a `yakt::App` under random faults, and [`script!`] under those that you choose.
 //!
 //! To simulate any other service, implement [`Subject`] and call [`main`]. [`tests!`] makes `cargo
-//! test` run the scenarios. [`subject`] has an example.
+//! test` run the scenarios. [`subject`](yakt_sim_engine::subject) has an example.
 //!
-//! A node is generic over [`yakt::env::Env`], and [`SimEnv`] implements that trait on [madsim]. The
+//! A node is generic over `yakt::env::Env`, and [`SimEnv`] implements that trait on madsim. The
 //! node's own code runs unchanged. Network, disk, clock, randomness and scheduling are simulated,
 //! and a scenario can inject faults into each of them.
 //!
@@ -15,36 +15,6 @@
 //!
 //! The default feature `metadata` adds the simulation of YAKt's metadata service and of Kafka. Your
 //! own service builds much sooner with `default-features = false`.
-//!
-//! # A map of the code
-//!
-//! Each module is a layer, and imports only modules below it in this table. `sim/tests/layers.rs`
-//! checks the imports. The modules without a link are private.
-//!
-//! | module | subject |
-//! |---|---|
-//! | `internal` | private items for the macros, the program `sim` and the tests |
-//! | `metadata` | YAKt's metadata service, as a system under test |
-//! | `script` | scripted tests of an `App`: [`Sim`] |
-//! | `app` | an `App` as a system under test, for [`check!`] |
-//! | `suite` | the scenarios, as tests for `cargo test` |
-//! | [`subject`] | your own service, as a system under test |
-//! | `cli` | the command line |
-//! | `runner` | starts each run in its own process, and summarizes the failures of many runs |
-//! | `report` | a run as an HTML page |
-//! | `play` | scenarios, and the checks at the end of a run |
-//! | `faults` | schedules of faults: generated from a seed, run and shrunk |
-//! | `load` | clients and their plans |
-//! | `cluster` | the nodes of a service as processes, and their faults |
-//! | `check` | the checkers for any service |
-//! | `incident` | a report or a backup of a real cluster, from which runs start |
-//! | `record` | requests, answers, coverage sites and the result of a run |
-//! | `world` | hosts with disks, clocks and a network, without any notion of a cluster |
-//!
-//! The checkers are below the cluster in this table, because they never query a node. They judge
-//! only the steps, states and answers that they receive. Three traits describe a service under
-//! test, each in the layer that uses it: `cluster::service::Service`, `load::Clients` and
-//! `play::scenario::System`.
 //!
 //! # Determinism
 //!
@@ -58,55 +28,21 @@
 //! All hosts share one correct monotonic clock. Only wall clocks can be wrong. Bandwidth is
 //! unlimited. Computation takes no virtual time.
 
-#![cfg_attr(
-    not(feature = "metadata"),
-    allow(
-        dead_code,
-        unreachable_pub,
-        reason = "the scenarios of the metadata service use the rest"
-    )
-)]
-
-#[doc(hidden)]
-mod app;
-mod check;
-mod cli;
-mod cluster;
-#[doc(hidden)]
-mod faults;
-mod incident;
-#[doc(hidden)]
-pub mod internal;
-mod load;
-#[cfg(feature = "metadata")]
-mod metadata;
-mod play;
-mod record;
-mod report;
-mod runner;
-mod script;
-pub mod subject;
-mod suite;
-mod world;
-
 #[doc(no_inline)]
 pub use proptest;
-
-#[doc(inline)]
-pub use self::{
-    record::exchanges::Effect,
-    record::request::{Answer, Request},
-    script::{Attempt, Sim, SimSetup},
-    subject::{Call, Previous, Subject},
-    world::clock::HostClock,
-    world::disk::{CrashMode, CrashReport, FaultKind, SimDisk, SimFile},
-    world::env::SimEnv,
-    world::net::{Network, SimListener, SimStream},
-    world::rng::SeededRng,
-    world::runtime::{SimRuntime, simulate},
-    world::trace::Trace,
-    world::{World, WorldConfig},
-};
+pub use yakt_sim_engine::record::exchanges::Effect;
+pub use yakt_sim_engine::record::request::{Answer, Request};
+pub use yakt_sim_engine::script::{Attempt, Sim, SimSetup};
+pub use yakt_sim_engine::subject::{Call, Previous, Subject};
+pub use yakt_sim_engine::world::clock::HostClock;
+pub use yakt_sim_engine::world::disk::{CrashMode, CrashReport, FaultKind, SimDisk, SimFile};
+pub use yakt_sim_engine::world::env::SimEnv;
+pub use yakt_sim_engine::world::net::{Network, SimListener, SimStream};
+pub use yakt_sim_engine::world::rng::SeededRng;
+pub use yakt_sim_engine::world::runtime::{SimRuntime, simulate};
+pub use yakt_sim_engine::world::trace::Trace;
+pub use yakt_sim_engine::world::{World, WorldConfig};
+pub use yakt_sim_engine::{check_app as check, script_app as script, tests};
 
 /// The complete `main` function of a program that simulates `subject`. Its `--help` lists the
 /// commands.
@@ -118,8 +54,11 @@ pub use self::{
 /// ```
 #[must_use]
 pub fn main(subject: impl Subject) -> std::process::ExitCode {
+    use yakt_sim_engine::subject::adapter;
+    use yakt_sim_engine::{cli, runner};
+
     let program = std::env::current_exe();
     let command = program.map_or_else(|_| "PROGRAM".into(), |path| path.display().to_string());
-    let system = subject::system(subject, command);
+    let system = adapter::system(subject, command);
     runner::child(system).unwrap_or_else(|| cli::main(system, &[]))
 }

@@ -6,10 +6,9 @@
 use std::process::ExitCode;
 
 use clap::{Args, FromArgMatches};
-use yakt_sim::internal::cli;
-use yakt_sim::internal::cli::Extra;
-use yakt_sim::internal::metadata::SYSTEM;
-use yakt_sim::internal::runner::child;
+use yakt_sim_engine::cli::{self, Extra};
+use yakt_sim_engine::runner::child;
+use yakt_sim_kraft::SYSTEM;
 
 mod bugs;
 

@@ -14,10 +14,11 @@ use yakt::env::{Env, rt};
 use yakt::machine::{Machine, Since, Timestamp};
 use yakt::node::{Node, REQUEST_DEADLINE};
 use yakt_sim::check;
-use yakt_sim::internal::app::Simulation;
-use yakt_sim::internal::play::{Script, Wants, find, play};
-use yakt_sim::internal::record::Verdict;
 use yakt_sim::proptest::prelude::*;
+use yakt_sim_engine::app::Simulation;
+use yakt_sim_engine::play::scenario::Script;
+use yakt_sim_engine::play::{Wants, find, play};
+use yakt_sim_engine::record::Verdict;
 
 /// The name whose lease lasts a week.
 const LONG: u8 = 100;

@@ -7,13 +7,14 @@ use hyper::StatusCode;
 use yakt::env::{Env, rt};
 use yakt::machine::Version;
 use yakt::node::NodeOptions;
-
-use yakt_sim::internal::check::RECOVERY_LIMIT;
-use yakt_sim::internal::cluster::Cluster;
-use yakt_sim::internal::load::Client;
-use yakt_sim::internal::metadata::SYSTEM;
-use yakt_sim::internal::record::{Broken, Recorder, Violation, host, http};
 use yakt_sim::{CrashMode, FaultKind, Request, SimEnv, World, WorldConfig, simulate};
+use yakt_sim_engine::check::liveness::RECOVERY_LIMIT;
+use yakt_sim_engine::cluster::Cluster;
+use yakt_sim_engine::load::client::Client;
+use yakt_sim_engine::record::hosts::{host, http};
+use yakt_sim_engine::record::recorder::Recorder;
+use yakt_sim_engine::record::{Broken, Violation};
+use yakt_sim_kraft::SYSTEM;
 
 /// A node detects a fault of its disk in less than this time.
 const NOTICED: Duration = Duration::from_mins(1);
@@ -223,7 +224,7 @@ fn a_node_warns_only_while_its_disk_is_nearly_full() {
         let disk = world.disk(&host(1));
         let observed = world.start(&host(1), move |env| async move {
             let options = NodeOptions::new(1, "n1:5010", http(1), "/data");
-            let node = yakt::node::Node::<_, yakt::internal::metadata::State>::new(env, options);
+            let node = yakt::node::Node::<_, yakt_metadata::State>::new(env, options);
             assert_eq!(node.warnings(), [""; 0]);
             disk.inject(FaultKind::NoSpace);
             assert!(node.warnings().concat().contains("nearly full disk: 0 of"));
@@ -242,7 +243,7 @@ fn a_node_warns_only_while_its_disk_is_nearly_full() {
 fn a_founder_that_waits_for_entries_learns_of_its_removal() {
     simulate(1, || async {
         let world = World::new(WorldConfig::default());
-        let service = yakt_sim::internal::play::find(SYSTEM, "app").unwrap().system();
+        let service = yakt_sim_engine::play::find(SYSTEM, "app").unwrap().system();
         let start = |id, is_previous| {
             let mut options = NodeOptions::new(id, format!("n{id}:5010"), http(id), "/data");
             options.ensemble = if id == 1 { vec![] } else { vec!["n1:5010".to_owned()] };

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use yakt::env::rt;
-use yakt::internal::raft::config::RaftOptions;
-
-use yakt_sim::internal::cluster::Cluster;
-use yakt_sim::internal::metadata::SYSTEM;
-use yakt_sim::internal::record::{Recorder, host};
+use yakt_cluster::raft::config::RaftOptions;
 use yakt_sim::{SimEnv, World, WorldConfig, simulate};
+use yakt_sim_engine::cluster::Cluster;
+use yakt_sim_engine::record::hosts::host;
+use yakt_sim_engine::record::recorder::Recorder;
+use yakt_sim_kraft::SYSTEM;
 
 const SYNC: Duration = Duration::from_millis(500);
 

@@ -7,11 +7,12 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use yakt::env::rt;
-use yakt_sim::internal::cluster::Cluster;
-use yakt_sim::internal::load::Client;
-use yakt_sim::internal::metadata::SYSTEM;
-use yakt_sim::internal::record::{Recorder, host, http};
 use yakt_sim::{Request, SimEnv, World, WorldConfig, simulate};
+use yakt_sim_engine::cluster::Cluster;
+use yakt_sim_engine::load::client::Client;
+use yakt_sim_engine::record::hosts::{host, http};
+use yakt_sim_engine::record::recorder::Recorder;
+use yakt_sim_kraft::SYSTEM;
 
 /// The index of the entry that activates the version. A membership and a blank entry precede it.
 const ACTIVATION: u64 = 2;

@@ -11,10 +11,10 @@ use yakt::client::Client;
 use yakt::env::{Env, rt};
 use yakt::metadata::ConfigResource;
 use yakt::node::NodeOptions;
-use yakt_sim::internal::metadata::SYSTEM;
-use yakt_sim::internal::play;
-use yakt_sim::internal::record::{host, http};
 use yakt_sim::{CrashMode, SimEnv, World, WorldConfig, simulate};
+use yakt_sim_engine::play;
+use yakt_sim_engine::record::hosts::{host, http};
+use yakt_sim_kraft::SYSTEM;
 
 const NODES: [u64; 3] = [1, 2, 3];
 const QUOTA: u64 = 8_192;

@@ -26,7 +26,8 @@ fn names(cell: &str) -> impl Iterator<Item = &str> {
 #[test]
 fn every_guarantee_names_a_checker_or_a_test_that_exists() {
     let read = |folder| code(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder));
-    let (simulator, all_tests) = (read("src"), ["tests", "../tests", "../src"].map(read).concat());
+    let simulator = ["engine", "kraft", "model"].map(read).concat();
+    let all_tests = ["tests", "../tests", "../src"].map(read).concat();
     let is_checker = |name: &&str| {
         [":", "\"", ",", " of "].iter().any(|end| simulator.contains(&format!("\"{name}{end}")))
     };

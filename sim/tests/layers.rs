@@ -1,8 +1,8 @@
 //! Checks that modules depend on each other in one direction only.
 //!
-//! Each `lib.rs` has a map: a table of modules, the upper layers first. A module may import only
-//! modules that are below it in the map. It must not import items that `lib.rs` itself contains or
-//! re-exports.
+//! The compiler checks the imports between crates. Some crates also have a map: a table of modules,
+//! the upper layers first. A module may import only modules that are below it in the map. It must
+//! not import items that `lib.rs` itself contains or re-exports.
 //!
 //! Within a folder, imports between modules must not form a cycle. A module and its submodules
 //! count as one unit, so they may import each other. Tests may import everything.
@@ -16,13 +16,17 @@ use std::path::{Path, PathBuf};
 /// The heading of the map in a `lib.rs`.
 const MAP: &str = "//! # A map of the code";
 
+/// The folders of the crates with a map, and of the other crates.
+const MAPPED: [&str; 4] = ["src/base", "src/cluster", "src/controller", "sim/engine"];
+const OTHERS: [&str; 4] = ["src/cli", "src/metadata", "sim/kraft", "sim/model"];
+
 /// The module with the old rules of the metadata. Its parts belong to several layers, so each counts
 /// as a module of `metadata` itself.
 const MIGRATE: &str = "migrate";
 
 /// The files of the metadata's service that may name a version of the machine: the export of a
 /// stopped node's state, and the simulator's encoder of commands.
-const VERSIONED: [&str; 2] = ["kraft::kafka::inspect", "kraft::kafka::migration::folder::source"];
+const VERSIONED: [&str; 2] = ["kafka::inspect", "kafka::migration::folder::source"];
 
 /// A module, identified by its path from the crate's root.
 type Module = Vec<String>;
@@ -36,11 +40,15 @@ struct Code {
 }
 
 impl Code {
-    /// Reads the code below `source`, which is relative to the workspace.
+    /// Reads the crate in the folder `source`, which is relative to the workspace.
     fn read(source: &str) -> Self {
+        Self::with_root(source, "lib.rs")
+    }
+
+    fn with_root(source: &str, file: &str) -> Self {
         let package = Path::new(env!("CARGO_MANIFEST_DIR"));
         let root = package.parent().expect("the package is in the workspace").join(source);
-        let lib = fs::read_to_string(root.join("lib.rs")).expect("lib.rs can be read");
+        let lib = fs::read_to_string(root.join(file)).expect("the crate's root can be read");
         let mut code = Self { lib, modules: BTreeMap::new(), texts: BTreeMap::new() };
         for name in declared_in(&without_tests(&code.lib)) {
             code.add(&root, &[name]);
@@ -62,7 +70,7 @@ impl Code {
         }
         let paths = paths_in(&text);
         let layers = declared_in(&without_tests(&self.lib));
-        for path in paths.iter().filter(|path| path[0] == "crate") {
+        for path in paths.iter().filter(|path| path[0] == "crate" && self.lib.contains(MAP)) {
             // An item that `lib.rs` re-exports could come from any layer.
             assert!(
                 layers.contains(&path[1]),
@@ -203,7 +211,7 @@ fn circle(imports: &BTreeMap<&String, BTreeSet<&String>>) -> Vec<String> {
 
 /// The signatures in `text` that tell callers outside the metadata whether a rule is in force.
 fn exported_rules(text: &str) -> Vec<&str> {
-    let starts = ["pub fn ", "pub const fn ", "pub(crate) fn ", "pub(crate) const fn "];
+    let starts = ["pub fn ", "pub const fn "];
     let functions = starts.into_iter().flat_map(|start| text.match_indices(start));
     functions
         .filter_map(|(at, _)| {
@@ -216,30 +224,47 @@ fn exported_rules(text: &str) -> Vec<&str> {
 
 #[test]
 fn only_the_metadata_asks_for_its_rules() {
-    for (module, text) in &Code::read("src").texts {
-        if module.starts_with("kraft::metadata") {
-            let exported = exported_rules(text);
-            assert!(exported.is_empty(), "{module} exports a rule: {exported:?}");
-            assert!(!text.contains("pub(crate) mod migrate"), "the old rules are private");
-        } else if module.starts_with("kraft") && !VERSIONED.contains(&module.as_str()) {
-            for question in ["active_version(", "State::VERSION"] {
-                assert!(!text.contains(question), "{module} asks for a version: {question}");
-            }
+    let metadata = Code::read("src/metadata");
+    assert!(metadata.lib.contains("\nmod migrate;"), "the old rules are private");
+    for (module, text) in &metadata.texts {
+        let exported = exported_rules(text);
+        assert!(exported.is_empty(), "{module} exports a rule: {exported:?}");
+    }
+    for (module, text) in &Code::read("src/controller").texts {
+        for question in ["active_version(", "State::VERSION"] {
+            let is_allowed = VERSIONED.contains(&module.as_str());
+            assert!(
+                is_allowed || !text.contains(question),
+                "{module} asks for a version: {question}"
+            );
         }
     }
 }
 
 #[test]
 fn an_exported_rule_is_found() {
-    let text =
-        "pub(crate) const fn heals(&self) -> bool {\n self.rules.has(Rule::Healing)\n    }\n";
-    assert_eq!(exported_rules(text), ["pub(crate) const fn heals(&self) -> bool"]);
-    assert!(exported_rules(&text.replace("(crate)", "(super)")).is_empty());
+    let text = "pub const fn heals(&self) -> bool {\n self.rules.has(Rule::Healing)\n    }\n";
+    assert_eq!(exported_rules(text), ["pub const fn heals(&self) -> bool"]);
+    assert!(exported_rules(&text.replace("pub", "pub(crate)")).is_empty());
+}
+
+/// A report hides the log lines of some modules. It would show them after a move of the module.
+#[test]
+fn the_targets_that_a_report_names_are_modules() {
+    let cli = Code::read("src/cli");
+    let texts = cli.texts.values().flat_map(|text| text.split("\"yakt_").skip(1));
+    let targets: Vec<_> =
+        texts.filter_map(|rest| rest.split('"').next()?.split_once("::")).collect();
+    assert!(targets.len() >= 12, "{targets:?}");
+    for (folder, module) in targets {
+        let modules = Code::read(&format!("src/{folder}")).texts;
+        assert!(modules.contains_key(module), "src/{folder} has no module {module}");
+    }
 }
 
 #[test]
 fn layers_import_only_those_below_them() {
-    for source in ["src", "sim/src"] {
+    for source in MAPPED {
         let code = Code::read(source);
         let layers = code.layers();
         let place = |name: &str| {
@@ -263,8 +288,9 @@ fn layers_import_only_those_below_them() {
 #[test]
 fn no_modules_import_each_other_in_a_circle() {
     let mut circles = BTreeMap::new();
-    for source in ["src", "sim/src"] {
-        for (folder, imports) in Code::read(source).imports() {
+    let libraries = MAPPED.into_iter().chain(OTHERS).map(|source| (source, Code::read(source)));
+    for (source, code) in libraries.chain([("src", Code::with_root("src", "main.rs"))]) {
+        for (folder, imports) in code.imports() {
             circles.insert(format!("{source}/{}", folder.join("/")), circle(&imports));
         }
     }

@@ -8,11 +8,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::io::AsyncWriteExt;
-use yakt::env::{Env, Listener, TaskWorker, rt};
-use yakt::internal::raft::config::{LOOKUP_INTERVAL, LOOKUP_PATIENCE, RECONNECT_PAUSE};
-use yakt::internal::raft::network::client::Target;
-use yakt::internal::raft::network::health::Health;
-use yakt::internal::raft::network::{Channel, Moves, Names};
+use yakt::env::{Env, Listener, rt};
+use yakt_cluster::env::TaskWorker;
+use yakt_cluster::raft::config::{LOOKUP_INTERVAL, LOOKUP_PATIENCE, RECONNECT_PAUSE};
+use yakt_cluster::raft::network::client::Target;
+use yakt_cluster::raft::network::health::Health;
+use yakt_cluster::raft::network::{Channel, Moves, Names};
 use yakt_sim::{SimEnv, SimFile, SimListener, SimRuntime, SimStream, World, WorldConfig, simulate};
 
 /// A long time, compared with every operation here.

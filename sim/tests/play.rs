@@ -11,20 +11,22 @@ use axum::middleware::{self, Next};
 use axum::response::Response;
 use hyper::StatusCode;
 use serde_json::json;
-use yakt::internal::kraft::Node;
-use yakt::node::NodeId;
-
 use yakt::env::rt;
-use yakt_sim::internal::cluster::Cluster;
-use yakt_sim::internal::faults::{Fault, Planned, Schedule, Target};
-use yakt_sim::internal::load::Workload;
-use yakt_sim::internal::metadata::{MetadataService, SYSTEM};
-use yakt_sim::internal::play::{Run, Scenario, Script, Scripted, Sut, Wants, find, play};
-use yakt_sim::internal::record::{
-    Broken, NODES, Recorder, StepKind, Verdict, Violation, host, http,
-};
-use yakt_sim::internal::{faults, runner};
+use yakt::node::NodeId;
+use yakt_controller::service::Node;
 use yakt_sim::{Answer, Request, SimEnv, World, WorldConfig, simulate};
+use yakt_sim_engine::cluster::Cluster;
+use yakt_sim_engine::faults::{self, Fault, Planned, Schedule, Target};
+use yakt_sim_engine::load::workload::Workload;
+use yakt_sim_engine::play::run::Run;
+use yakt_sim_engine::play::scenario::{Scenario, Script, Scripted, Sut};
+use yakt_sim_engine::play::{Wants, find, play};
+use yakt_sim_engine::record::hosts::{NODES, host, http};
+use yakt_sim_engine::record::recorder::Recorder;
+use yakt_sim_engine::record::steps::StepKind;
+use yakt_sim_engine::record::{Broken, Verdict, Violation};
+use yakt_sim_engine::runner;
+use yakt_sim_kraft::{MetadataService, SYSTEM};
 
 /// A run without clients, with `faults` at its start. It outlasts a few split votes.
 fn short(faults: Vec<Fault>) -> Schedule {
@@ -90,7 +92,7 @@ fn a_fault_at_a_step_happens_only_if_a_node_takes_the_step() {
 fn a_healed_node_that_does_not_serve_is_caught() {
     let without_routes = |node: Node<SimEnv>| match node.id() {
         4 => axum::Router::new(),
-        _ => yakt::internal::kraft::router(node),
+        _ => yakt_controller::http::router(node),
     };
     let system = MetadataService::with_routes(Arc::new(without_routes));
     let Violation { broken, what, .. } = violation(verdict_of(system, vec![]));
@@ -111,7 +113,7 @@ fn played_while(act: impl FnOnce(Cluster) + Send + 'static) -> Result<(), Violat
             formed.expect("five healthy nodes");
             act(acting);
         }));
-        faults::play(SYSTEM, &cluster, schedule).await.map(drop)
+        faults::stage::play(SYSTEM, &cluster, schedule).await.map(drop)
     })
 }
 
@@ -208,7 +210,7 @@ fn a_snapshot_of_the_wrong_kind_is_caught_by_the_ten_minutes_scenario() {
             *answer.status_mut() = head.status;
             answer
         };
-        yakt::internal::kraft::router(node).layer(middleware::from_fn(wrong))
+        yakt_controller::http::router(node).layer(middleware::from_fn(wrong))
     });
     assert!(what.ends_with("s ago gets a complete snapshot"), "{what}");
 }
@@ -229,7 +231,7 @@ fn an_election_in_a_healthy_cluster_is_caught() {
                 next.run(request).await
             }
         };
-        yakt::internal::kraft::router(node).layer(middleware::from_fn(elect))
+        yakt_controller::http::router(node).layer(middleware::from_fn(elect))
     });
     assert_eq!(what, "stability: a healthy cluster elected a new leader");
 }

@@ -8,12 +8,14 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use hyper::{Method, StatusCode};
 use yakt::env::rt;
-use yakt::internal::kraft::Node;
 use yakt::node::REQUEST_DEADLINE;
+use yakt_controller::service::Node;
 use yakt_sim::SimEnv;
-use yakt_sim::internal::metadata::{MetadataService, Routes};
-use yakt_sim::internal::play::{Run, Scenario, Script, Scripted, Wants, play};
-use yakt_sim::internal::record::Verdict;
+use yakt_sim_engine::play::run::Run;
+use yakt_sim_engine::play::scenario::{Scenario, Script, Scripted};
+use yakt_sim_engine::play::{Wants, play};
+use yakt_sim_engine::record::Verdict;
+use yakt_sim_kraft::{MetadataService, Routes};
 
 /// Runs `script` on nodes that serve `routes`. Returns the violation, or an empty string.
 fn played(routes: Routes, script: fn(Run) -> Scripted) -> String {
@@ -55,12 +57,12 @@ where
                 change(node, method, next.run(request).await).await
             }
         };
-        yakt::internal::kraft::router(node).layer(middleware::from_fn(layer))
+        yakt_controller::http::router(node).layer(middleware::from_fn(layer))
     })
 }
 
 fn sound() -> Routes {
-    Arc::new(yakt::internal::kraft::router::<SimEnv>)
+    Arc::new(yakt_controller::http::router::<SimEnv>)
 }
 
 #[test]

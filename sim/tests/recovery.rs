@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use serde_json::json;
 use yakt::env::{Env, rt};
-use yakt::internal::metadata::State;
 use yakt::node::{ClusterStatus, NodeOptions, OpenError};
 use yakt::recovery::{Backup, RecoveryError, Survivor};
-use yakt_sim::internal::check::machine;
-use yakt_sim::internal::cluster::Cluster;
-use yakt_sim::internal::metadata::SYSTEM;
-use yakt_sim::internal::record::{Recorder, host, http};
+use yakt_metadata::State;
 use yakt_sim::{CrashMode, FaultKind, SimEnv, World, WorldConfig, simulate};
+use yakt_sim_engine::check::judge::machine;
+use yakt_sim_engine::cluster::Cluster;
+use yakt_sim_engine::record::hosts::{host, http};
+use yakt_sim_engine::record::recorder::Recorder;
+use yakt_sim_kraft::SYSTEM;
 
 const DATA: &str = "/data";
 

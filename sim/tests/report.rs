@@ -11,10 +11,11 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use yakt_sim::internal::metadata::SYSTEM;
-use yakt_sim::internal::play::{Script, Wants, find, play};
-use yakt_sim::internal::record::{RecordedEvent, RecordedVerdict, Recording};
-use yakt_sim::internal::report::render;
+use yakt_sim_engine::play::scenario::Script;
+use yakt_sim_engine::play::{Wants, find, play};
+use yakt_sim_engine::record::recording::{RecordedEvent, RecordedVerdict, Recording};
+use yakt_sim_engine::report::render;
+use yakt_sim_kraft::SYSTEM;
 
 /// The usual names of the browser.
 const USUAL: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];

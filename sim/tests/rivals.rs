@@ -13,9 +13,9 @@ use yakt::client::Client;
 use yakt::env::{Env, rt};
 use yakt::node::{NodeOptions, RunError};
 use yakt::recovery::{Backup, Survivor};
-use yakt_sim::internal::metadata::SYSTEM;
-use yakt_sim::internal::record::{host, http};
 use yakt_sim::{CrashMode, Request, SimEnv, World, WorldConfig, simulate};
+use yakt_sim_engine::record::hosts::{host, http};
+use yakt_sim_kraft::SYSTEM;
 
 const DATA: &str = "/data";
 
@@ -188,7 +188,7 @@ async fn expect_own_address(site: &Site, at: u64, id: u64) {
     site.start_as(at, id, &[]);
     let ask = move |env: SimEnv| async move {
         for _ in 0..10_000 {
-            let mut probe = yakt_sim::internal::load::Client::new(env.clone());
+            let mut probe = yakt_sim_engine::load::client::Client::new(env.clone());
             let ready = probe.send(&http(at), &Request::get("/readyz")).await;
             if ready.is_ok_and(|it| it.status.is_success()) {
                 return probe.send(&http(at), &Request::get("/cluster")).await.unwrap().body;

@@ -8,10 +8,11 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use yakt_sim::internal::record::{Outcome, Verdict};
-use yakt_sim::internal::runner::{
-    End, Event, FinishedRun, Kind, Piece, Plan, Runner, Seeds, Selftest, Stopped, Sweep, Wants,
-    Work,
+use yakt_sim_engine::record::{Outcome, Verdict};
+use yakt_sim_engine::runner::selftest::Selftest;
+use yakt_sim_engine::runner::sweep::{Event, Stopped};
+use yakt_sim_engine::runner::{
+    End, FinishedRun, Kind, Piece, Plan, Runner, Seeds, Sweep, Wants, Work,
 };
 
 /// Time limit of a selftest, with a large margin for a busy machine.

@@ -9,7 +9,7 @@
 //! Without a `NAME`, only the scenarios in [`MAIN`] run. The other scenarios, the schedules and the
 //! [`PROGRAMS`] are tier 2, and show as ignored.
 //!
-//! See also `sim/src/suite.rs`.
+//! See also `sim/engine/suite.rs`.
 //!
 //! Each schedule in `tests/schedules/` is a saved run that exposes a bug. The bug is either fixed,
 //! or is a deliberately planted bug that few seeds trigger (see `sim/bugs`). All schedules must
@@ -21,10 +21,10 @@ use std::process::{Command, ExitCode};
 use std::sync::Arc;
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use yakt_sim::internal::metadata::SYSTEM;
-use yakt_sim::internal::play;
-use yakt_sim::internal::runner::{Piece, Seeds, child};
-use yakt_sim::internal::suite::{Suite, is_long, schedules};
+use yakt_sim_engine::play;
+use yakt_sim_engine::runner::{Piece, Seeds, child};
+use yakt_sim_engine::suite::{Suite, is_long, schedules};
+use yakt_sim_kraft::SYSTEM;
 
 /// As in the program `sim`.
 #[global_allocator]

@@ -8,15 +8,17 @@ use std::time::Duration;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use yakt::http::Problem;
 use yakt::machine::{Machine, Timestamp};
 use yakt::node::{LeaderService, Node, NodeId, REQUEST_DEADLINE, ServiceFuture};
-
-use yakt::http::Problem;
-use yakt_sim::internal::check::RECOVERY_LIMIT;
-use yakt_sim::internal::play::{Script, Wants, find, play, start_from};
-use yakt_sim::internal::record::{NODES, Outcome, Site, Verdict};
-use yakt_sim::internal::subject::system;
 use yakt_sim::{Answer, Call, Effect, SeededRng, SimEnv, Subject, World, WorldConfig, simulate};
+use yakt_sim_engine::check::liveness::RECOVERY_LIMIT;
+use yakt_sim_engine::play::scenario::{Script, start_from};
+use yakt_sim_engine::play::{Wants, find, play};
+use yakt_sim_engine::record::coverage::Site;
+use yakt_sim_engine::record::hosts::NODES;
+use yakt_sim_engine::record::{Outcome, Verdict};
+use yakt_sim_engine::subject::adapter::system;
 
 /// The sum of all increments, and their count. All subjects share this machine, because each
 /// machine compiles a node's code again.

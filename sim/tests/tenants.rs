@@ -20,11 +20,13 @@ use yakt::http::access::declare;
 use yakt::http::idempotency::Keyed;
 use yakt::machine::{CallerId, Machine, SelfDescribing, Timestamp};
 use yakt::node::{Node, REQUEST_DEADLINE};
-use yakt_sim::internal::app::Simulation;
-use yakt_sim::internal::play::{Script, Wants, find, play};
-use yakt_sim::internal::record::{Coverage, Verdict};
 use yakt_sim::proptest::prelude::*;
 use yakt_sim::{Request, Sim, check, script};
+use yakt_sim_engine::app::Simulation;
+use yakt_sim_engine::play::scenario::Script;
+use yakt_sim_engine::play::{Wants, find, play};
+use yakt_sim_engine::record::Verdict;
+use yakt_sim_engine::record::coverage::Coverage;
 
 use crate::check::{assert_names, failure};
 

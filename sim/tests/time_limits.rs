@@ -8,11 +8,12 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use yakt::env::rt;
-use yakt_sim::internal::cluster::Cluster;
-use yakt_sim::internal::load::Client;
-use yakt_sim::internal::metadata::SYSTEM;
-use yakt_sim::internal::record::{Recorder, http};
 use yakt_sim::{Request, SimEnv, SimStream, World, WorldConfig, simulate};
+use yakt_sim_engine::cluster::Cluster;
+use yakt_sim_engine::load::client::Client;
+use yakt_sim_engine::record::hosts::http;
+use yakt_sim_engine::record::recorder::Recorder;
+use yakt_sim_kraft::SYSTEM;
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -8,10 +8,11 @@ use serde_json::{Value, json};
 use yakt::client::{Client, Event, Watch};
 use yakt::env::rt;
 use yakt::metadata::RecordOffset;
-use yakt_sim::internal::cluster::Cluster;
-use yakt_sim::internal::metadata::SYSTEM;
-use yakt_sim::internal::record::{Recorder, http};
 use yakt_sim::{CrashMode, SimEnv, World, WorldConfig, simulate};
+use yakt_sim_engine::cluster::Cluster;
+use yakt_sim_engine::record::hosts::http;
+use yakt_sim_engine::record::recorder::Recorder;
+use yakt_sim_kraft::SYSTEM;
 
 /// The time between two calls. A node restarts within half of it.
 const PAUSE: Duration = Duration::from_secs(8);

@@ -3,10 +3,15 @@
 use std::time::Duration;
 
 use yakt_sim::SeededRng;
-use yakt_sim::internal::faults::{Fault, Planned, Schedule, Target};
-use yakt_sim::internal::metadata::{SEEDS, SYSTEM, Shape};
-use yakt_sim::internal::play::{Script, Wants, find, play};
-use yakt_sim::internal::record::{Coverage, NODES, Verdict};
+use yakt_sim_engine::faults::{Fault, Planned, Schedule, Target};
+use yakt_sim_engine::play::scenario::Script;
+use yakt_sim_engine::play::{Wants, find, play};
+use yakt_sim_engine::record::Verdict;
+use yakt_sim_engine::record::coverage::Coverage;
+use yakt_sim_engine::record::hosts::NODES;
+use yakt_sim_kraft::SYSTEM;
+use yakt_sim_kraft::contract::SEEDS;
+use yakt_sim_kraft::workload::plan::Shape;
 
 /// A schedule with a steady mix of operations. There are no faults, only actions of an
 /// operator.

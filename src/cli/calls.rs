@@ -5,18 +5,18 @@ use std::pin::pin;
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use yakt_base::machine::IdempotencyKey;
+use yakt_base::program_name::PROGRAM;
+use yakt_base::quote::quoted;
+use yakt_cluster::app::{App, EventPosition, Events};
+use yakt_cluster::env::{TokioEnv, rt, text_file};
+use yakt_cluster::http::body::json_in;
+use yakt_cluster::http::fields::Reading;
+use yakt_cluster::remote::{ClientError, Remote};
 
 use super::signals::asked_to_stop;
 use super::{Failure, print, remote};
-use crate::app::{App, EventPosition, Events};
 use crate::config::ConfigError;
-use crate::env::{TokioEnv, rt, text_file};
-use crate::http::body::json_in;
-use crate::http::fields::Reading;
-use crate::machine::IdempotencyKey;
-use crate::program_name::PROGRAM;
-use crate::quote::quoted;
-use crate::remote::{ClientError, Remote};
 
 /// Largest input that is read. It is far above the largest request that a node accepts.
 const INPUT_BYTES_MAX: u64 = 64 << 20;

@@ -6,22 +6,22 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
+use yakt_base::access::AccessRole;
+use yakt_base::program_name::PROGRAM;
+use yakt_cluster::env::{Env, TokioEnv, rt};
+use yakt_cluster::remote::settings::variable;
+use yakt_cluster::transport::authority::{Authority, Key, Validity};
+use yakt_cluster::transport::{Certificate, NODE_UNIT, read_pem};
 
 use super::files::{PRIVATE, PUBLIC, save};
 use super::{Failure, key, print, table};
-use crate::access::AccessRole;
 use crate::config::host_name;
-use crate::env::{Env, TokioEnv, rt};
-use crate::program_name::PROGRAM;
-use crate::remote::settings::variable;
-use crate::transport::authority::{Authority, Key, Validity};
-use crate::transport::{Certificate, NODE_UNIT, read_pem};
 
 /// Days for which an authority is valid by default.
 pub(super) const AUTHORITY_DAYS: u32 = 3_650;
 
 /// Days for which another certificate is valid by default.
-pub(super) const LEAF_DAYS: u32 = 365;
+pub const LEAF_DAYS: u32 = 365;
 
 /// Create and revoke certificates, with the cluster's key or with an authority of its own.
 ///
@@ -85,7 +85,7 @@ enum Command<C: Subcommand> {
 }
 
 /// A program's commands for further kinds of certificates.
-pub(super) trait Extension: Subcommand {
+pub trait Extension: Subcommand {
     /// The name, the organizational unit and the hosts of the certificate.
     fn subject(self) -> (String, String, Vec<String>);
 }
@@ -96,7 +96,7 @@ impl Extension for Infallible {
     }
 }
 
-pub(super) fn name(text: &str) -> Result<String, String> {
+pub fn name(text: &str) -> Result<String, String> {
     let is_legal = |c: char| c.is_ascii_alphanumeric() || "-._@".contains(c);
     if ["ca", "crl"].contains(&text.to_ascii_lowercase().as_str()) {
         return Err(format!("{text}.pem belongs to the authority; choose another name"));
@@ -106,7 +106,7 @@ pub(super) fn name(text: &str) -> Result<String, String> {
     legal.ok_or_else(|| "expected up to 64 ASCII letters, digits and -._@".to_owned())
 }
 
-pub(super) fn host(text: &str) -> Result<String, String> {
+pub fn host(text: &str) -> Result<String, String> {
     let text = text.trim();
     match text.trim_matches(['[', ']']).parse::<IpAddr>() {
         Ok(ip) => Ok(ip.to_string()),
@@ -119,11 +119,11 @@ pub(super) fn host(text: &str) -> Result<String, String> {
 }
 
 /// The organizational unit of a client with this `role`.
-pub(super) fn unit_of(role: Option<AccessRole>) -> String {
+pub fn unit_of(role: Option<AccessRole>) -> String {
     role.map_or_else(|| "kafka".to_owned(), AccessRole::unit)
 }
 
-pub(super) fn validity(days: u32) -> Validity {
+pub fn validity(days: u32) -> Validity {
     Validity::new(TokioEnv.wall_clock(), Duration::from_hours(24) * days)
 }
 

@@ -6,15 +6,16 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, FromArgMatches, Subcommand};
 use tokio::runtime::Builder;
+use yakt_base::caught::{note_place, panics_are_caught};
+use yakt_base::machine::{Machine, Versions};
+use yakt_base::program_name::PROGRAM;
 
 use super::{
-    Failure, cert, common, config, enforce, exit, health, key, members, memory, node, owner, print,
+    Failure, cert, common, enforce, exit, health, key, members, memory, node, owner, print,
     recovery, report, status, tokens, up,
 };
 use crate::config::{Layers, Setting};
-use crate::env::{note_place, panics_are_caught};
-use crate::machine::{Machine, Versions};
-use crate::program_name::PROGRAM;
+use crate::show_config;
 
 /// Niceness of the threads that read and write snapshots. When competing with a busy thread, such a
 /// thread gets about a tenth of a processor.
@@ -22,7 +23,7 @@ use crate::program_name::PROGRAM;
 const SNAPSHOT_NICENESS: i32 = 10;
 
 /// A whole program: its extensions of the general commands, and its further commands.
-pub(super) trait Commands: node::Extension + health::Extension + report::Extension {
+pub trait Commands: node::Extension + health::Extension + report::Extension {
     type Up: up::Extension;
     type Cert: cert::Extension;
     type Further: Subcommand;
@@ -34,7 +35,7 @@ pub(super) trait Commands: node::Extension + health::Extension + report::Extensi
 #[derive(Subcommand)]
 enum Command<S: Commands> {
     Node(node::Args<S::NodeFlags>),
-    Config(config::Args<S::NodeFlags>),
+    Config(show_config::Args<S::NodeFlags>),
     /// Make an empty data directory the first node of a new cluster
     ///
     /// Beyond loopback, a node with an empty directory, security options and no -e does not start,
@@ -74,8 +75,8 @@ enum Command<S: Commands> {
 }
 
 /// All commands of `S`. `--version` prints `release`, and the supported versions of the data.
-pub(super) fn define<S: Commands>(release: &str, about: &'static str) -> clap::Command {
-    owner::identify::<S::Machine>();
+pub fn define<S: Commands>(release: &str, about: &'static str) -> clap::Command {
+    owner::identify(S::machine_path());
     let version = format!("{release}, {}", Versions::of::<S::Machine>());
     Command::<S>::augment_subcommands(clap::Command::new(PROGRAM.as_str()))
         .about(about)
@@ -87,22 +88,22 @@ pub(super) fn define<S: Commands>(release: &str, about: &'static str) -> clap::C
 
 /// The parts of a node that a program chooses when it runs.
 #[derive(Default)]
-pub(super) struct Own<M: Machine> {
+pub struct Own<M: Machine> {
     pub(super) additions: Vec<node::Addition<M>>,
     /// Further flags for the nodes of `up`.
     pub(super) node_flags: Vec<String>,
 }
 
 /// The parsed command line.
-pub(super) struct Parsed {
-    pub(super) matches: ArgMatches,
+pub struct Parsed {
+    pub matches: ArgMatches,
     all: clap::Command,
     settings: Vec<Setting>,
 }
 
 impl Parsed {
     /// Parses the command line. The options of a node also come from the environment and a file.
-    pub(super) fn with(all: clap::Command) -> Self {
+    pub fn with(all: clap::Command) -> Self {
         let mut words: Vec<_> = std::env::args_os().collect();
         let mut settings = Vec::new();
         let name =
@@ -126,10 +127,10 @@ impl Parsed {
         Self { matches: all.clone().get_matches_from(words), all, settings }
     }
 
-    pub(super) async fn run<S: Commands>(self, own: Own<S::Machine>) -> Result<(), Box<dyn Error>> {
+    pub async fn run<S: Commands>(self, own: Own<S::Machine>) -> Result<(), Box<dyn Error>> {
         let result = match Command::<S>::from_arg_matches(&self.matches)? {
             Command::Node(args) => node::run::<S>(args, own.additions).await,
-            Command::Config(args) => config::run::<S>(&args, self.settings),
+            Command::Config(args) => show_config::run::<S>(&args, self.settings),
             Command::Up(args) => up::run(args, &own.node_flags).await,
             Command::Health(args) => health::run::<S>(args).await,
             Command::Status(args) => status::run(args).await,
@@ -171,14 +172,14 @@ fn completions(shell: clap_complete::Shell, mut all: clap::Command) -> Result<()
 /// thread, this costs almost nothing. Between threads, each wake-up is a system call and a context
 /// switch, and these were most of the cost of a write. Long work runs in separate threads
 /// (`Env::worker`, `Env::blocking`). See decision 0008.
-pub(super) fn one_thread() -> Builder {
+pub fn one_thread() -> Builder {
     let mut builder = Builder::new_current_thread();
     builder.on_thread_start(give_way).max_blocking_threads(memory::blocking_threads());
     builder
 }
 
 /// Runs `work` to its end, and reports a failure.
-pub(super) fn finish(
+pub fn finish(
     mut runtime: Builder,
     work: impl Future<Output = Result<(), Box<dyn Error>>>,
 ) -> ExitCode {

@@ -1,51 +1,73 @@
 //! The options of the commands that show and change records, such as tokens.
 
 use std::fmt::Display;
+use std::io::IsTerminal;
 
 use clap::Subcommand;
 use serde::Serialize;
+use yakt_cluster::remote::Remote;
 
 use super::{Failure, print, remote, table};
-use crate::remote::Remote;
 
 /// The arguments of a command with subcommands.
 #[derive(clap::Args)]
-pub(super) struct Args<C: Subcommand> {
+pub struct Args<C: Subcommand> {
     #[command(flatten)]
-    pub(super) common: Common,
+    pub common: Common,
     #[command(subcommand)]
-    pub(super) command: C,
+    pub command: C,
 }
 
 /// The options of every such command.
 #[derive(clap::Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
-pub(super) struct Common {
+pub struct Common {
     /// Print JSON instead of a table
     #[arg(long, global = true)]
-    pub(super) json: bool,
+    pub json: bool,
     /// Read the node's own copy, which works without a leader, but may be out of date
     #[arg(long, global = true)]
-    pub(super) stale: bool,
+    pub stale: bool,
     /// Only check a change, and do not make it
     #[arg(long, global = true)]
-    pub(super) dry_run: bool,
+    pub dry_run: bool,
     /// Confirm without a question; a script needs this for a step that can lose messages
     #[arg(short, long, global = true)]
-    pub(super) yes: bool,
+    pub yes: bool,
     #[command(flatten)]
-    pub(super) remote: remote::Flags,
+    pub remote: remote::Flags,
 }
 
 impl Common {
-    pub(super) async fn open(&self) -> Result<Remote<()>, Failure> {
+    pub async fn open(&self) -> Result<Remote<()>, Failure> {
         let client = self.remote.open()?.verified().await?.any_node();
         let client = if self.stale { client.with_stale_reads() } else { client };
         Ok(if self.dry_run { client.validating_only() } else { client })
     }
 
+    /// Whether a change needs a question. A script is never asked.
+    pub fn asks(&self) -> bool {
+        !self.yes
+            && !self.dry_run
+            && std::io::stdin().is_terminal()
+            && std::io::stderr().is_terminal()
+    }
+
+    pub fn confirm(&self, question: impl Display) -> Result<(), Failure> {
+        if self.asks() { print::confirm(question) } else { Ok(()) }
+    }
+
+    /// Like [`confirm`](Self::confirm), for a step that can lose messages. A script needs `--yes`.
+    pub fn confirm_loss(&self, question: impl Display) -> Result<(), Failure> {
+        if self.yes || self.dry_run || self.asks() {
+            return self.confirm(question);
+        }
+        Err(format!("{question} Nothing was changed. Without a terminal, confirm it with --yes.")
+            .into())
+    }
+
     /// Prints a list as a table with these columns, or as JSON.
-    pub(super) fn print_list<T: Serialize, const N: usize>(
+    pub fn print_list<T: Serialize, const N: usize>(
         &self,
         columns: [&str; N],
         list: &[T],
@@ -58,7 +80,7 @@ impl Common {
     }
 
     /// Prints the record of a change, or a sentence about it.
-    pub(super) fn print_change(
+    pub fn print_change(
         &self,
         record: &impl Serialize,
         sentence: impl Display,
@@ -68,7 +90,7 @@ impl Common {
     }
 
     /// Prints `record` as JSON, or `sentence`.
-    pub(super) fn print_answer(
+    pub fn print_answer(
         &self,
         record: &impl Serialize,
         sentence: impl Display,

@@ -1,12 +1,12 @@
 //! `yakt enforce`: turns the checks of callers on in a cluster that has run without them.
 
 use futures_util::future::join_all;
+use yakt_cluster::http::CheckStatus;
+use yakt_cluster::node::MemberStatus;
 
 use super::recovery::recover::is_confirmed;
 use super::remote::Positional;
 use super::{Failure, print, table};
-use crate::http::CheckStatus;
-use crate::node::MemberStatus;
 
 /// Check the credentials and rights of all callers, on all nodes and without a restart.
 ///

@@ -3,13 +3,13 @@
 use std::error::Error;
 use std::process::ExitCode;
 
+use yakt_base::program_name::PROGRAM;
+use yakt_cluster::node::{OpenError, RunError};
+use yakt_cluster::remote::ClientError;
+
 use super::owner::OtherService;
 use super::print;
 use crate::config::ConfigError;
-use crate::node::RunError;
-use crate::program_name::PROGRAM;
-use crate::raft::OpenError;
-use crate::remote::ClientError;
 
 /// Exit status of a node that was removed from its cluster. A supervisor must not start it again,
 /// because it would join again. `yakt node --help` lists the other statuses.
@@ -29,7 +29,7 @@ const USAGE_STATUS: u8 = 2;
 /// A failure that the command's output has explained.
 #[derive(Debug, thiserror::Error)]
 #[error("see above")]
-pub(super) struct Reported(pub(super) ExitCode);
+pub struct Reported(pub ExitCode);
 
 pub(super) fn failed(error: &(dyn Error + 'static)) -> ExitCode {
     if !error.is::<Reported>() {

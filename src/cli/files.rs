@@ -9,13 +9,13 @@ use std::path::Path;
 use super::print;
 
 /// The mode of a file that only its owner may read.
-pub(super) const PRIVATE: u32 = 0o600;
+pub const PRIVATE: u32 = 0o600;
 
 /// The mode of a file that everybody may read.
 pub(super) const PUBLIC: u32 = 0o644;
 
 /// Replaces `file` in one step, and syncs it.
-pub(super) fn save(file: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
+pub fn save(file: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     save_checked(file, bytes, mode, |_| Ok(()))
 }
 
@@ -42,7 +42,7 @@ pub(super) fn conceal(file: &File) -> io::Result<()> {
 }
 
 /// Like [`conceal`], for standard output. Call it before a command prints a secret.
-pub(super) fn conceal_output() -> io::Result<()> {
+pub fn conceal_output() -> io::Result<()> {
     conceal(&File::from(io::stdout().as_fd().try_clone_to_owned()?))
 }
 
@@ -70,7 +70,6 @@ pub(super) fn save_checked(
 }
 
 /// Whether an interrupted [`save`] has left `file`.
-#[cfg(feature = "cli")]
-pub(super) fn is_partial(file: &Path) -> bool {
+pub fn is_partial(file: &Path) -> bool {
     file.extension().is_some_and(|it| it.as_encoded_bytes().starts_with(b"partial-"))
 }

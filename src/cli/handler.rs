@@ -8,12 +8,13 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 use tokio::runtime::{Builder, Handle};
 use tokio::task::AbortHandle;
+use yakt_base::caught::panic_message;
+use yakt_cluster::app::effects::outbox;
+use yakt_cluster::app::{Effects, run_effects};
+use yakt_cluster::env::TokioEnv;
+use yakt_cluster::node::{AnyNode, Node};
 
 use super::Failure;
-use crate::app::effects::outbox;
-use crate::app::{Effects, run_effects};
-use crate::env::{TokioEnv, panic_message};
-use crate::node::{AnyNode, Node};
 
 /// The commands that take the handler's settings.
 const COMMANDS: [&str; 3] = ["node", "config", "up"];

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
+use yakt_base::program_name::PROGRAM;
+use yakt_cluster::node::{ClusterStatus, MemberStatus, NodeId};
+use yakt_cluster::remote::ClientError;
 
 use super::exit::Reported;
 use super::remote::{Endpoints, Positional};
@@ -11,10 +14,6 @@ use super::status::{
     Liveness, SURVEY_LIMIT, Seen, different_clusters, of_addresses, reported, survey, warned,
 };
 use super::{Failure, print};
-use crate::node::{ClusterStatus, MemberStatus};
-use crate::program_name::PROGRAM;
-use crate::raft::NodeId;
-use crate::remote::ClientError;
 
 /// Check the nodes of a cluster.
 ///
@@ -34,7 +33,7 @@ pub(crate) struct Args {
 }
 
 /// A program's checks of its service.
-pub(super) trait Extension {
+pub trait Extension {
     /// Asks the node at `addr`.
     async fn examine(remote: &Endpoints, addr: &str) -> Result<Findings, Failure> {
         Findings::of_quorum(remote, addr).await
@@ -43,21 +42,21 @@ pub(super) trait Extension {
 
 /// The health of a service, apart from that of its single nodes.
 #[derive(Default)]
-pub(super) struct Findings {
+pub struct Findings {
     /// The reason why the cluster does not serve.
-    pub(super) outage: Option<String>,
-    pub(super) problems: Vec<String>,
+    pub outage: Option<String>,
+    pub problems: Vec<String>,
     /// Advice. It does not change the exit code.
-    pub(super) warnings: Vec<String>,
+    pub warnings: Vec<String>,
     /// Further lines of the text.
-    pub(super) lines: Vec<String>,
+    pub lines: Vec<String>,
     /// A further member of the JSON.
-    pub(super) json: Option<(&'static str, Value)>,
+    pub json: Option<(&'static str, Value)>,
 }
 
 impl Findings {
     /// Only checks that the cluster serves through the node at `addr`.
-    pub(super) async fn of_quorum(remote: &Endpoints, addr: &str) -> Result<Self, Failure> {
+    pub async fn of_quorum(remote: &Endpoints, addr: &str) -> Result<Self, Failure> {
         let outage = why_not_ready(remote, addr).await?;
         let outage = outage.map(|why| format!("the node at {addr} is {why}"));
         Ok(Self { outage, ..Self::default() })

@@ -4,7 +4,7 @@ use clap::Command;
 use clap::builder::StyledStr;
 
 /// Replaces each phrase with its partner, in the help of `command` and of all its subcommands.
-pub(super) fn reword(mut command: Command, phrases: &[(&str, &str)]) -> Command {
+pub fn reword(mut command: Command, phrases: &[(&str, &str)]) -> Command {
     let new = |old: &StyledStr| {
         phrases.iter().fold(old.to_string(), |text, (from, to)| text.replace(from, to))
     };

@@ -4,13 +4,14 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+use yakt_base::program_name::PROGRAM;
+use yakt_cluster::env::{Env, TokioEnv, rt};
+use yakt_cluster::transport::authority::{AuthorityError, Key};
+use yakt_cluster::transport::cluster_key::ClusterKey;
+use yakt_cluster::transport::read_pem;
+
 use super::files::{PRIVATE, save, save_as_before};
 use super::{Failure, print};
-use crate::env::{Env, TokioEnv, rt};
-use crate::program_name::PROGRAM;
-use crate::transport::authority::{AuthorityError, Key};
-use crate::transport::cluster_key::ClusterKey;
-use crate::transport::read_pem;
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
@@ -59,7 +60,7 @@ fn random() -> Result<ClusterKey, AuthorityError> {
     )
 }
 
-pub(super) fn read(path: &Path) -> Result<ClusterKey, Failure> {
+pub fn read(path: &Path) -> Result<ClusterKey, Failure> {
     ClusterKey::parse(&read_pem(path)?)
         .map_err(|error| format!("{}: {error}", path.display()).into())
 }

@@ -1,7 +1,7 @@
 //! The process's limit on open file descriptors, and the connections that fit below it.
 
-use crate::http::{FAREWELLS_MAX, RESERVED_CONNECTIONS};
-use crate::node::ConnectionLimits;
+use yakt_cluster::http::{FAREWELLS_MAX, RESERVED_CONNECTIONS};
+use yakt_cluster::node::ConnectionLimits;
 
 /// Descriptors reserved for uses other than accepted connections. The reserve covers about a dozen
 /// log files, the snapshot's file, and up to five connections to each of a dozen peers. The

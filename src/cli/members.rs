@@ -1,11 +1,12 @@
 //! `remove`, `promote`, `transfer`, `upgrade`, `skip` and `dismiss`: changes of a running cluster.
 
+use yakt_base::program_name::PROGRAM;
+use yakt_cluster::node::NodeId;
+use yakt_cluster::remote::Remote;
+
 use super::recovery::recover::is_confirmed;
 use super::remote::{Endpoints, Positional};
 use super::{Failure, print, status};
-use crate::program_name::PROGRAM;
-use crate::raft::NodeId;
-use crate::remote::Remote;
 
 /// Remove a node from its cluster, whether or not it is running.
 ///

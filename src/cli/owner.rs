@@ -8,10 +8,11 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use yakt_base::program_name::{PROGRAM, SERVICE};
+use yakt_cluster::raft::CLAIMED_NAME;
+
 use super::Failure;
 use super::files::{PUBLIC, save};
-use crate::program_name::{PROGRAM, SERVICE};
-use crate::raft::CLAIMED_NAME;
 
 const FILE_NAME: &str = "yakt.service";
 
@@ -27,19 +28,19 @@ pub(super) struct OtherService {
 }
 
 /// Whether the node with the directory `data` belongs to a cluster.
-pub(super) fn is_claimed(data: &Path) -> bool {
+pub fn is_claimed(data: &Path) -> bool {
     std::fs::metadata(data.join(CLAIMED_NAME)).is_ok_and(|file| file.len() > 0)
 }
 
-/// The crate that defines `M`.
-pub(super) fn crate_of<M>() -> &'static str {
-    std::any::type_name::<M>().split("::").next().unwrap_or_default()
+/// The crate of the machine with this `path`.
+pub(super) fn crate_of(path: &str) -> &str {
+    path.split("::").next().unwrap_or_default()
 }
 
-/// Sets the names of this service. That of the machine `M` lacks its module and its parameters.
-pub(super) fn identify<M>() {
-    let path = std::any::type_name::<M>().split('<').next().unwrap_or_default();
-    let machine = format!("{}.{}", crate_of::<M>(), path.rsplit("::").next().unwrap_or_default());
+/// Sets the names of this service. That of the machine lacks its module and its parameters.
+pub(super) fn identify(machine_path: &str) {
+    let path = machine_path.split('<').next().unwrap_or_default();
+    let machine = format!("{}.{}", crate_of(path), path.rsplit("::").next().unwrap_or_default());
     let word = |name: &str| form_urlencoded::byte_serialize(name.as_bytes()).collect::<String>();
     SERVICE.get_or_init(|| format!("{} {}", word(PROGRAM.as_str()), word(&machine)));
 }

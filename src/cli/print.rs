@@ -33,19 +33,19 @@ fn lines(text: impl Display) -> String {
 }
 
 /// Users' `text` as a part of one line.
-pub(super) fn line(text: &str) -> String {
+pub fn line(text: &str) -> String {
     escaped(text, &[])
 }
 
 /// Writes the command's `result` to standard output. It is not a failure if the reader has closed
 /// the pipe.
-pub(super) fn result(result: impl Display) -> Result<(), Failure> {
+pub fn result(result: impl Display) -> Result<(), Failure> {
     streamed(result).map(drop)
 }
 
 /// Writes one of many results to standard output. Returns `Break` if the reader has closed the
 /// pipe.
-pub(super) fn streamed(result: impl Display) -> Result<ControlFlow<()>, Failure> {
+pub fn streamed(result: impl Display) -> Result<ControlFlow<()>, Failure> {
     let mut out = std::io::stdout().lock();
     match writeln!(out, "{}", lines(result)).and_then(|()| out.flush()) {
         Ok(()) => Ok(ControlFlow::Continue(())),
@@ -55,7 +55,7 @@ pub(super) fn streamed(result: impl Display) -> Result<ControlFlow<()>, Failure>
 }
 
 /// `text` as one word of a shell command that the user can copy.
-pub(super) fn word(text: &str) -> String {
+pub fn word(text: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "-_./:,@+=".contains(c);
     if !text.is_empty() && text.chars().all(is_plain) {
         return text.to_owned();
@@ -64,20 +64,19 @@ pub(super) fn word(text: &str) -> String {
 }
 
 /// Reports the command's progress on standard output. Ignores write errors.
-pub(super) fn news(line: impl Display) {
+pub fn news(line: impl Display) {
     let _ = writeln!(std::io::stdout(), "{}", lines(line));
 }
 
 /// Reports the command's progress or failure on standard error. Ignores write errors.
-pub(super) fn notice(text: impl Display) {
+pub fn notice(text: impl Display) {
     let mut out = std::io::stderr().lock();
     let _ = write!(out, "{}", lines(text)).and_then(|()| out.flush());
 }
 
 /// Reports progress on standard error. On a terminal, each line replaces the last one, and an empty
 /// one clears it.
-#[cfg(feature = "cli")]
-pub(super) fn progress(text: &str) {
+pub fn progress(text: &str) {
     use std::io::IsTerminal;
 
     if std::io::stderr().is_terminal() {
@@ -88,8 +87,7 @@ pub(super) fn progress(text: &str) {
 }
 
 /// Asks `question`, and fails unless the answer is yes.
-#[cfg(feature = "cli")]
-pub(super) fn confirm(question: impl Display) -> Result<(), Failure> {
+pub fn confirm(question: impl Display) -> Result<(), Failure> {
     notice(format_args!("{question} [y/N] "));
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer)?;

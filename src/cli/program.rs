@@ -13,16 +13,16 @@ use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use futures_util::future::LocalBoxFuture;
 use utoipa::ToSchema;
 use utoipa::openapi::OpenApi;
+use yakt_base::access::AccessRole;
+use yakt_base::program_name::PROGRAM;
+use yakt_cluster::app::{self, App, Effects, Events};
+use yakt_cluster::env::TokioEnv;
+use yakt_cluster::node::{AnyNode, Node, RunError};
+use yakt_cluster::remote::Remote;
 
 use super::command::{self, Commands, Parsed};
 use super::report;
 use super::{Failure, Service, calls, handler, health, help, node, print, recovery, remote};
-use crate::access::AccessRole;
-use crate::app::{self, App, Effects, Events};
-use crate::env::TokioEnv;
-use crate::node::{AnyNode, Node, RunError};
-use crate::program_name::PROGRAM;
-use crate::remote::Remote;
 
 /// Runs the command line of the service `A`, and returns its exit code.
 ///
@@ -30,6 +30,7 @@ use crate::remote::Remote;
 /// commands `propose` and `query` call the service with JSON. [`Program`] adds further commands.
 ///
 /// ```no_run
+/// # use yakt_cli::yakt;
 /// # #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 /// # struct Counter(u64);
 /// # impl yakt::machine::Machine for Counter {
@@ -58,6 +59,7 @@ pub fn main<A: App>() -> ExitCode {
 /// The command line of the service `A`, with its own name, version and commands. See [`main`].
 ///
 /// ```no_run
+/// # use yakt_cli::yakt;
 /// # #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 /// # struct Counter(u64);
 /// # impl yakt::machine::Machine for Counter {
@@ -178,6 +180,7 @@ impl<A: App> Program<A> {
     /// Handlers run on a tokio runtime with its own thread. One that blocks delays only the others.
     ///
     /// ```no_run
+    /// # use yakt_cli::yakt;
     /// use std::{io, process::ExitCode, sync::Arc};
     ///
     /// #[derive(clap::Args)]
@@ -358,7 +361,7 @@ impl<A: App> node::Extension for Of<A> {
         added: Vec<Router>,
     ) -> Result<(), RunError> {
         let router = added.into_iter().fold(app::router(node.clone()), Router::merge);
-        crate::server::serve(node, http, router).await
+        yakt_cluster::server::serve(node, http, router).await
     }
 }
 

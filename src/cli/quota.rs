@@ -1,6 +1,6 @@
 //! The quota that fits into the memory of this process.
 
-use crate::node::QUOTA_BYTES;
+use yakt_base::machine::QUOTA_BYTES;
 
 /// Memory for everything but the state: the program, the log, connections and threads.
 const RESERVE_BYTES: u64 = 192 << 20;

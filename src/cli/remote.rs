@@ -4,17 +4,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use yakt_base::program_name::{PROGRAM, SERVICE_HEADER};
+use yakt_cluster::env::TokioEnv;
+use yakt_cluster::node::MemberStatus;
+use yakt_cluster::remote::connection::Connection;
+use yakt_cluster::remote::settings::{Opened, Settings, SettingsError, Url};
+use yakt_cluster::remote::{Credentials, Remote, address};
 
 use super::{Failure, owner};
 use crate::config::ConfigError;
-use crate::env::TokioEnv;
-#[cfg(feature = "cli")]
-use crate::node::MemberStatus;
-use crate::program_name::{PROGRAM, SERVICE_HEADER};
-use crate::remote::address;
-use crate::remote::connection::Connection;
-use crate::remote::settings::{Opened, Settings, SettingsError, Url};
-use crate::remote::{Credentials, Remote};
 
 /// Longest time that a node may take to name its service.
 const NAME_LIMIT: Duration = Duration::from_secs(1);
@@ -22,7 +20,7 @@ const NAME_LIMIT: Duration = Duration::from_secs(1);
 // The ids differ from those of any field, because a service's own commands get these flags, too.
 #[derive(Clone, Default, clap::Args)]
 #[group(skip)]
-pub(super) struct Flags {
+pub struct Flags {
     /// The HTTP addresses of nodes, with /PREFIX if their routes have one. If one does not answer,
     /// the next one is asked [env: `YAKT_ADDR`] [default: 127.0.0.1:5011]
     #[arg(
@@ -95,7 +93,7 @@ pub(super) struct Flags {
 
 /// The options of a command that also takes the addresses as arguments.
 #[derive(clap::Args)]
-pub(super) struct Positional {
+pub struct Positional {
     /// The same as --addr
     #[arg(value_name = "HOST:PORT", value_delimiter = ',', conflicts_with = "remote-addr")]
     nodes: Vec<Url>,
@@ -104,13 +102,13 @@ pub(super) struct Positional {
 }
 
 impl Positional {
-    pub(super) fn open(&self) -> Result<Endpoints, Failure> {
+    pub fn open(&self) -> Result<Endpoints, Failure> {
         Flags { addr: [&self.nodes[..], &self.flags.addr].concat(), ..self.flags.clone() }.open()
     }
 }
 
 impl Flags {
-    pub(super) fn open(&self) -> Result<Endpoints, Failure> {
+    pub fn open(&self) -> Result<Endpoints, Failure> {
         let Self { addr, cluster_key, token_file, token, tls_ca, tls_cert, tls_key } = self.clone();
         match (Settings { addr, token_file, token, cluster_key, tls_ca, tls_cert, tls_key }).open()
         {
@@ -125,14 +123,13 @@ impl Flags {
 
 /// A cluster, and the way into it.
 #[derive(Clone, Default)]
-pub(super) struct Endpoints {
-    pub(super) addrs: Vec<String>,
+pub struct Endpoints {
+    pub addrs: Vec<String>,
     pub(super) credentials: Credentials,
     /// The file of authorities, if TLS is used.
-    pub(super) ca: Option<PathBuf>,
+    pub ca: Option<PathBuf>,
     /// The file of the cluster's key, if the command has it.
-    #[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only brokers need it"))]
-    pub(super) key: Option<PathBuf>,
+    pub key: Option<PathBuf>,
 }
 
 impl Endpoints {
@@ -150,34 +147,33 @@ impl Endpoints {
     }
 
     /// The address of the member that advertises `http`. It has the prefix of the given addresses.
-    pub(super) fn of_member(&self, http: &str) -> String {
+    pub fn of_member(&self, http: &str) -> String {
         address::of_member(http, self.addrs.first().map_or("", String::as_str))
     }
 
     /// Adds the addresses of `members`, so that a command outlasts the given nodes.
-    #[cfg(feature = "cli")]
-    pub(super) fn add_members(&mut self, members: &[MemberStatus]) {
+    pub fn add_members(&mut self, members: &[MemberStatus]) {
         let addrs: Vec<_> = members.iter().map(|member| self.of_member(&member.http)).collect();
         self.addrs.extend(addrs);
     }
 
     /// A client that asks the given addresses in turn.
-    pub(super) fn any_node(&self) -> Remote<()> {
+    pub fn any_node(&self) -> Remote<()> {
         Remote::fixed(TokioEnv, self.addrs.clone()).with_credentials(self.credentials.clone())
     }
 
     /// A client that sends each request once, to the node at `addr`.
-    pub(super) fn node(&self, addr: &str) -> Remote<()> {
+    pub fn node(&self, addr: &str) -> Remote<()> {
         Remote::fixed(TokioEnv, [addr]).with_credentials(self.credentials.clone()).without_retries()
     }
 
-    pub(super) fn connection(&self, addr: &str) -> Connection<TokioEnv> {
+    pub fn connection(&self, addr: &str) -> Connection<TokioEnv> {
         Connection::new(TokioEnv, addr).with_credentials(self.credentials.clone())
     }
 
     /// The first node that answers, or else the last one, and its address. Its client does not retry
     /// after a temporary refusal.
-    pub(super) async fn first_node(&self) -> (Remote<()>, &str) {
+    pub async fn first_node(&self) -> (Remote<()>, &str) {
         let mut chosen = "";
         for (place, addr) in self.addrs.iter().enumerate() {
             chosen = addr;

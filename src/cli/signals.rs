@@ -3,7 +3,7 @@
 use tokio::io::AsyncReadExt;
 
 /// Completes when the process is asked to stop, by Ctrl-C, SIGTERM or SIGHUP.
-pub(super) async fn asked_to_stop() -> std::io::Result<()> {
+pub async fn asked_to_stop() -> std::io::Result<()> {
     use tokio::signal::unix::{SignalKind, signal};
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
@@ -33,7 +33,7 @@ fn ignores_hangup() -> bool {
 }
 
 /// Completes at the end of standard input, or never unless `is_wanted`.
-pub(super) async fn end_of_stdin(is_wanted: bool) {
+pub async fn end_of_stdin(is_wanted: bool) {
     if !is_wanted {
         std::future::pending::<()>().await;
     }

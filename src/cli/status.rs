@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use yakt_base::machine::{Version, Versions};
+use yakt_base::program_name::PROGRAM;
+use yakt_cluster::node::{ClusterStatus, MemberStatus, NodeId, PendingUpgrade, Unreachable};
 
 use super::remote::{Endpoints, Positional};
 use super::{Failure, print, table};
-use crate::machine::{Version, Versions};
-use crate::node::{ClusterStatus, MemberStatus, PendingUpgrade};
-use crate::program_name::PROGRAM;
-use crate::raft::{NodeId, Unreachable};
 
 /// Longest time that another member may take to answer.
 pub(super) const SURVEY_LIMIT: Duration = Duration::from_secs(1);
@@ -191,7 +190,7 @@ pub(super) async fn print(remote: &Endpoints, cluster: &ClusterStatus) -> Result
     let columns =
         ["node", "role", "state", "voter", "matched", "raft", "http", "format", "machine"];
     print::result(format_args!("{title}\n{summary}{active}\n{}", table::table(columns, rows)))?;
-    if let Some(PendingUpgrade { version, due_in_seconds, obstacle }) = &cluster.upgrade {
+    if let Some(PendingUpgrade { version, due_in_seconds, obstacle, .. }) = &cluster.upgrade {
         print::result(match (due_in_seconds, obstacle) {
             (Some(seconds), _) => format!(
                 "next: {version}, due in {seconds} s; `{PROGRAM} upgrade` activates them sooner"

@@ -7,7 +7,7 @@ use comfy_table::{CellAlignment, Table, presets};
 use super::print;
 
 /// A table for standard output. An empty cell is shown as `-`.
-pub(super) fn table<const N: usize>(
+pub fn table<const N: usize>(
     columns: [&str; N],
     rows: impl IntoIterator<Item = [String; N]>,
 ) -> String {

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use yakt_base::access::AccessRole;
+use yakt_cluster::env::{Env, TokioEnv};
+use yakt_cluster::http::TokenRequest;
+use yakt_cluster::node::random_token;
 
 use super::common::Args;
 use super::files::conceal_output;
 use super::recovery::date;
 use super::{Failure, print};
-use crate::access::AccessRole;
 use crate::config::parse_duration;
-use crate::env::{Env, TokioEnv};
-use crate::http::TokenRequest;
-use crate::node::random_token;
 
 #[derive(Subcommand)]
 pub(crate) enum Command {

@@ -4,14 +4,15 @@
 //! call prefers an inherent method whose bounds hold to the method of a trait.
 
 use utoipa::ToSchema;
+use yakt_cluster::app::{self, App, Events};
 
 use super::program::Program;
-use crate::app::{self, App, Events};
 
 /// The [`Program`] of a service, with everything that its traits imply. If the service implements
 /// [`Events`], the program publishes them, and [`Program::openapi`] describes their type.
 ///
 /// ```no_run
+/// # use yakt_cli::yakt;
 /// # #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
 /// # struct Chat;
 /// # impl yakt::machine::Machine for Chat {
@@ -32,8 +33,8 @@ use crate::app::{self, App, Events};
 macro_rules! program {
     ($app:ty) => {{
         #[allow(unused_imports, reason = "a service may have every trait")]
-        use $crate::Plain as _;
-        $crate::Traits($crate::Program::<$app>::new()).find_events().find_schema().0
+        use $crate::traits::Plain as _;
+        $crate::traits::Traits($crate::Program::<$app>::new()).find_events().find_schema().0
     }};
 }
 

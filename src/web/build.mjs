@@ -10,8 +10,8 @@ import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 
 const here = new URL("./", import.meta.url);
-const served = new URL("../http/console/", here);
-export const REPORT = new URL("../../sim/src/report/page.html", here);
+const served = new URL("../cluster/http/console/", here);
+export const REPORT = new URL("../../sim/engine/report/page.html", here);
 
 /** The packages whose code is in the pages. The build fails if a page contains another one. */
 const BUNDLED = ["preact", "@preact/signals", "@preact/signals-core", "lucide"];
@@ -62,7 +62,7 @@ async function consoleFiles() {
 }
 
 /**
- * The report: one file without a recording, which `sim/src/report/mod.rs` adds. The browser loads nothing else, and
+ * The report: one file without a recording, which `sim/engine/report/mod.rs` adds. The browser loads nothing else, and
  * runs only this script, whatever texts the recording contains.
  */
 async function reportFile() {

@@ -5,9 +5,8 @@ import time
 
 import wire
 from harness import MARKS, PROGRAM, Process, run, until
-from relay import Relay
-
 from kraft import KraftCase, Load
+from relay import Relay
 
 PAGE = "kafka/migration"
 PRODUCER_ID_BLOCK = 1000

@@ -4,7 +4,6 @@ import re
 import shutil
 
 from harness import HERE, PROGRAM, Process, Traffic, run, slow, tool, until
-
 from kraft import KraftCase, KraftServer
 
 # A rescue skips these numbers.

@@ -9,10 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness import Broker, Toolbox, Traffic, run, slow, until
+from kraft import KraftServer
 from migration import MigrationCase
 from operations import SETTINGS, OperationsCase
-
-from kraft import KraftServer
 
 MB = 1_000_000
 DISK = 100 * MB

@@ -11,10 +11,9 @@ import time
 
 import wire
 from harness import MARKS, PROGRAM, ROOT, Case, Process, run, slow, until
+from kraft import KraftCase, KraftServer
 from migration import PAGE, MigrationCase
 from relay import Relay
-
-from kraft import KraftCase, KraftServer
 
 
 class RoundTrip(MigrationCase):

@@ -1,7 +1,6 @@
 """A node finds the brokers' listener, its login and its stores in the controllers' file."""
 
 from harness import USUAL, Broker, Toolbox, slow, until
-
 from kraft import PLAIN, SCRAM, KraftCase
 
 

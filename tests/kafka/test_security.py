@@ -1,7 +1,6 @@
 """TLS and SASL between nodes and Kafka's own code, in both directions."""
 
 from harness import PROGRAM, ROOT, Process, until
-
 from kraft import SCRAM, KraftCase
 
 STORES = ROOT / "tests/processes/security/stores"

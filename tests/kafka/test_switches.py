@@ -8,7 +8,6 @@ import unittest
 
 from firewall import FirewallCase
 from harness import MARKS, until
-
 from kraft import Load
 
 SWITCHES = int(os.environ.get("YAKT_SWITCHES", "0"))

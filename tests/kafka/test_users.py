@@ -4,9 +4,8 @@ import re
 import time
 
 from harness import run, slow, until
-from migration import MigrationCase
-
 from kraft import SCRAM
+from migration import MigrationCase
 
 MECHANISM = "SCRAM-SHA-256"
 

@@ -76,7 +76,7 @@ fn run(command: &mut Command, args: &str) -> (i32, String) {
 /// Sweeps `scenario` with the simulator `name`, and checks that its model has judged every run.
 fn assert_passes(name: &str, scenario: &str) {
     let (directory, seeds) =
-        (Directory::new(scratch()), yakt_sim::internal::runner::Seeds::from_env(2));
+        (Directory::new(scratch()), yakt_sim_engine::runner::Seeds::from_env(2));
     let args = format!(
         "sweep --scenario {scenario} --from {} --seeds {} --twice-every 0 --json",
         seeds.base, seeds.count

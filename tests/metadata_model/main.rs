@@ -12,9 +12,9 @@ mod pair;
 
 use proptest::prelude::*;
 use proptest::test_runner::FileFailurePersistence;
-use yakt::internal::codec::decode_versioned;
-use yakt::internal::metadata::Change;
 use yakt::machine::{Applied, Proposal};
+use yakt_base::codec::decode_versioned;
+use yakt_metadata::Change;
 
 use crate::draw::{job_steps, kafka_steps, steps};
 use crate::pair::plan::Step;
@@ -97,7 +97,7 @@ proptest! {
     #[test]
     fn decoding_arbitrary_bytes_does_not_panic(mut bytes: Vec<u8>) {
         let _ = Metadata::decode(&bytes);
-        bytes.insert(0, yakt::internal::codec::FORMAT_VERSION);
+        bytes.insert(0, yakt_base::codec::FORMAT_VERSION);
         let _ = Metadata::decode(&bytes);
         let _ = decode_versioned::<Change>(&bytes);
         let _ = decode_versioned::<Proposal>(&bytes);

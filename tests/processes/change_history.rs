@@ -1,7 +1,7 @@
 //! `yakt history`, and the lines of the audit log for the same changes.
 
 use serde_json::{Value, json};
-use yakt::internal::kafka::protocol::{admin, encode_request, quorum, resource};
+use yakt_controller::kafka::protocol::{admin, encode_request, quorum, resource};
 
 use crate::client::Request;
 use crate::cluster::{Cluster, Node, wait_for};

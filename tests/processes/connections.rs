@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use uuid::Uuid;
-use yakt::internal::raft::config::FRAME_BYTES_MAX;
-use yakt::internal::raft::network::frame;
-use yakt::internal::raft::network::message::Hello;
+use yakt_cluster::raft::config::FRAME_BYTES_MAX;
+use yakt_cluster::raft::network::frame;
+use yakt_cluster::raft::network::message::Hello;
 
 use crate::client::{Connection, Request};
 use crate::cluster::{Cluster, Node, PATIENCE, wait_for, within};

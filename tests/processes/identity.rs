@@ -7,10 +7,10 @@ use std::process::Command;
 use serde_json::{Value, json};
 use uuid::Uuid;
 use yakt::env::TokioEnv;
-use yakt::internal::raft::Peer;
-use yakt::internal::raft::network::Names;
-use yakt::internal::raft::network::client::{Channel, Target};
-use yakt::internal::raft::network::message::{Request as RaftRequest, Response};
+use yakt_cluster::raft::Peer;
+use yakt_cluster::raft::network::Names;
+use yakt_cluster::raft::network::client::{Channel, Target};
+use yakt_cluster::raft::network::message::{Request as RaftRequest, Response};
 
 use crate::client::Request;
 use crate::cluster::{Cluster, Node, PATIENCE, Process, voters, wait_for};

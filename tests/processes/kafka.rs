@@ -137,12 +137,11 @@ fn a_client_from_the_future_learns_the_versions_and_connections_are_limited() {
 }
 
 #[test]
-#[cfg(feature = "inspect")]
 fn a_broker_with_the_id_of_a_node_is_told_no_leader() {
-    use yakt::internal::kafka::protocol::quorum::{
+    use yakt_controller::kafka::protocol::quorum::{
         FetchPartition, FetchRequest, FetchTopic, ReplicaState,
     };
-    use yakt::internal::kafka::protocol::{METADATA_TOPIC_ID, decode_response, encode_request};
+    use yakt_controller::kafka::protocol::{METADATA_TOPIC_ID, decode_response, encode_request};
 
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 1);
     start(&mut cluster, &[]);

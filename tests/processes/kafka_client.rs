@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
-use yakt::internal::kafka::protocol::{Request, decode_response, encode_request};
+use yakt_controller::kafka::protocol::{Request, decode_response, encode_request};
 
 use crate::cluster::{Node, PATIENCE};
 

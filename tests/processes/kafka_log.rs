@@ -5,21 +5,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde_json::json;
-use yakt::internal::kafka::protocol::admin::{
+use yakt::metadata::Uuid;
+use yakt_cluster::raft::config::LOG_ENTRIES_KEPT;
+use yakt_controller::kafka::protocol::admin::{
     ConfigEdit, CreateTopicsRequest, EditedResource, IncrementalAlterConfigsRequest, NewTopic,
 };
-use yakt::internal::kafka::protocol::batch::Batch;
-use yakt::internal::kafka::protocol::brokers::{
+use yakt_controller::kafka::protocol::batch::Batch;
+use yakt_controller::kafka::protocol::brokers::{
     BrokerHeartbeatRequest, BrokerListener, BrokerRegistrationRequest,
 };
-use yakt::internal::kafka::protocol::quorum::{
+use yakt_controller::kafka::protocol::quorum::{
     DescribeQuorumRequest, FeatureLevels, FetchPartition, FetchRequest, FetchTopic,
     FetchedPartition, PartitionIndex, QuorumTopic, ReplicaState,
 };
-use yakt::internal::kafka::protocol::records::LogRecord;
-use yakt::internal::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID, resource};
-use yakt::internal::raft::config::LOG_ENTRIES_KEPT;
-use yakt::metadata::Uuid;
+use yakt_controller::kafka::protocol::records::LogRecord;
+use yakt_controller::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID, resource};
 
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for, within};

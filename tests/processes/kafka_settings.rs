@@ -3,10 +3,10 @@
 use std::net::{SocketAddr, TcpStream};
 
 use serde_json::Value;
-use yakt::internal::kafka::protocol::{
+use yakt::metadata::Uuid;
+use yakt_controller::kafka::protocol::{
     self, admin, brokers, code, decode_response, encode_request, quorum, resource, security,
 };
-use yakt::metadata::Uuid;
 
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};

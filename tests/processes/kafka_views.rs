@@ -1,8 +1,8 @@
 //! HTTP and the command line show the state that only Kafka mode has.
 
 use serde_json::{Value, json};
-use yakt::internal::kafka::protocol::{brokers, code, controllers, tokens};
 use yakt::metadata::Uuid;
+use yakt_controller::kafka::protocol::{brokers, code, controllers, tokens};
 
 use crate::kafka_client::call;
 use crate::kafka_settings::{Site, forward};

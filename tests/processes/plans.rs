@@ -4,8 +4,8 @@ use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 
 use serde_json::{Value, json};
-use yakt::internal::kafka::protocol::brokers::{BrokerHeartbeatRequest, BrokerListener};
-use yakt::internal::kafka::protocol::{Header, Request, admin, code, logs, quorum, security};
+use yakt_controller::kafka::protocol::brokers::{BrokerHeartbeatRequest, BrokerListener};
+use yakt_controller::kafka::protocol::{Header, Request, admin, code, logs, quorum, security};
 
 use crate::cluster::wait_for;
 use crate::kafka_client::call;

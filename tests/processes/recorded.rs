@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use serde_json::{Map, Value, json};
-use yakt::internal::kafka::protocol::batch::Batch;
-use yakt::internal::kafka::protocol::quorum::{
+use yakt_controller::kafka::protocol::batch::Batch;
+use yakt_controller::kafka::protocol::quorum::{
     FetchPartition, FetchRequest, FetchSnapshotRequest, FetchTopic, FetchedPartition,
     SnapshotPartition, SnapshotTopic,
 };
-use yakt::internal::kafka::protocol::records::LogRecord;
-use yakt::internal::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID};
+use yakt_controller::kafka::protocol::records::LogRecord;
+use yakt_controller::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID};
 
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};

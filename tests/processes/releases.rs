@@ -100,8 +100,8 @@ fn three_directories_of_format_1_open_whole_and_reach_the_same_state() {
 #[test]
 #[ignore = "tier 2"]
 fn a_directory_of_format_1_keeps_its_idempotency_keys() {
-    use yakt::internal::metadata::{Change, CreateTopic, State};
     use yakt::machine::{IdempotencyKey, Proposal};
+    use yakt_metadata::{Change, CreateTopic, State};
 
     let directory = crate::scratch::Directory::new(crate::scratch_dir());
     unpack("1/node-1", directory.path()).expect("the directory");

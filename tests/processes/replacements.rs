@@ -4,9 +4,9 @@
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
-use yakt::internal::kafka::protocol::resource::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
-use yakt::internal::kafka::protocol::security::{self, acl};
-use yakt::internal::kafka::protocol::{admin, code};
+use yakt_controller::kafka::protocol::resource::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
+use yakt_controller::kafka::protocol::security::{self, acl};
+use yakt_controller::kafka::protocol::{admin, code};
 
 use crate::client::Request;
 use crate::kafka_client::call;

@@ -3,7 +3,7 @@
 use std::thread::scope;
 
 use serde_json::{Value, json};
-use yakt::internal::kafka::protocol::{admin, brokers, code};
+use yakt_controller::kafka::protocol::{admin, brokers, code};
 
 use crate::cluster::wait_for;
 use crate::kafka_client::call;

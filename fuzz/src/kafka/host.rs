@@ -8,13 +8,13 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Mutex, mpsc};
 use yakt::access::Secret;
 use yakt::env::rt;
-use yakt::internal::kafka::protocol::batch::Batch;
-use yakt::internal::kafka::protocol::{Request, decode_response};
-use yakt::internal::kafka::{self, KafkaOptions};
-use yakt::internal::kraft::Node;
-use yakt::internal::raft::config::RaftOptions;
 use yakt::metadata::Uuid;
 use yakt::node::NodeOptions;
+use yakt_cluster::raft::config::RaftOptions;
+use yakt_controller::kafka::protocol::batch::Batch;
+use yakt_controller::kafka::protocol::{Request, decode_response};
+use yakt_controller::kafka::{self, KafkaOptions};
+use yakt_controller::service::Node;
 
 use super::requests::{self, CLUSTER_ID};
 use crate::recovery::disk::Disk;

@@ -11,8 +11,8 @@
 
 use std::cell::RefCell;
 
-use yakt::internal::kafka::protocol::{APIS, Header, reencode};
 use yakt::metadata::Uuid;
+use yakt_controller::kafka::protocol::{APIS, Header, reencode};
 
 use self::host::Host;
 

@@ -1,9 +1,9 @@
 //! Valid requests, for the node's first contents and for the corpus.
 
-use yakt::internal::kafka::protocol::{
+use yakt::metadata::Uuid;
+use yakt_controller::kafka::protocol::{
     METADATA_TOPIC_ID, Request, admin, brokers, encode_request, quorum, resource, security,
 };
-use yakt::metadata::Uuid;
 
 use super::{EPOCH, SEPARATOR, TOPIC};
 

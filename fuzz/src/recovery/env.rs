@@ -8,7 +8,8 @@ use std::time::Duration;
 use openraft_rt_tokio::TokioRuntime;
 use tokio::io::DuplexStream;
 use tokio::sync::{Mutex, mpsc};
-use yakt::env::{Env, Listener, TaskWorker};
+use yakt::env::{Env, Listener};
+use yakt_cluster::env::TaskWorker;
 
 use super::disk::{Disk, Handle};
 

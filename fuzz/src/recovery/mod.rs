@@ -17,16 +17,14 @@ use std::sync::{Arc, Once};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use openraft::{Membership as RaftMembership, RaftLogReader};
-use yakt::internal::metadata::{Change, CreateTopic, State};
-use yakt::internal::raft::storage::{
-    FILE_NAME, Identity, LogStore, OpenFiles, SnapshotStore, Store,
-};
-use yakt::internal::raft::{
-    Ballot, EntryId, LogEntry, Membership, Payload, Peer, SharedProposal, SnapshotMeta, TypeConfig,
-};
 use yakt::machine::{Proposal, Timestamp};
 use yakt::metadata::Uuid;
 use yakt::node::OpenError;
+use yakt_cluster::raft::storage::{FILE_NAME, Identity, LogStore, OpenFiles, SnapshotStore, Store};
+use yakt_cluster::raft::{
+    Ballot, EntryId, LogEntry, Membership, Payload, Peer, SharedProposal, SnapshotMeta, TypeConfig,
+};
+use yakt_metadata::{Change, CreateTopic, State};
 
 use self::disk::{Disk, Survivors};
 use self::env::DiskEnv;

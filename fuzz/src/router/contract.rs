@@ -12,7 +12,7 @@ pub struct Contract {
 impl Contract {
     /// Reads the description that is built into the library.
     pub fn read() -> Self {
-        let document = yakt::internal::kraft::openapi();
+        let document = yakt_controller::http::openapi();
         Self { document: serde_json::from_str(document).expect("it is JSON") }
     }
 

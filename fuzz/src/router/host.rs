@@ -11,15 +11,15 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 use tower::ServiceExt as _;
 use yakt::env::rt;
-use yakt::internal::kraft::Node;
-use yakt::internal::metadata::{
-    Change, CreatePartition, CreateTopic, FEATURES, RegisterBroker, RegisterProducer, Session,
-    UnregisterBroker,
-};
-use yakt::internal::raft::config::RaftOptions;
 use yakt::machine::Timestamp;
 use yakt::metadata::{FeatureRange, LeaderChoice, RackId, SecurityProtocol, Uuid};
 use yakt::node::{NodeOptions, REQUEST_DEADLINE, RunError};
+use yakt_cluster::raft::config::RaftOptions;
+use yakt_controller::service::Node;
+use yakt_metadata::{
+    Change, CreatePartition, CreateTopic, FEATURES, RegisterBroker, RegisterProducer, Session,
+    UnregisterBroker,
+};
 
 use crate::recovery::disk::Disk;
 use crate::recovery::env::DiskEnv;
@@ -85,7 +85,7 @@ impl Host {
         options.raft = RaftOptions::DEFAULT.with_log_segment_bytes(LOG_FILE_BYTES);
         let node = Node::new(DiskEnv { disk, life }, options);
         // The router installs the controller, which must happen before the node runs.
-        let router = yakt::internal::kraft::router(node.clone());
+        let router = yakt_controller::http::router(node.clone());
         let runs = node.clone();
         let running = runtime.spawn(async move { runs.run().await });
         runtime.block_on(async {

@@ -33,8 +33,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use yakt_sim::internal::cli::{print_error, print_json, print_line};
-use yakt_sim::internal::world::fnv1a;
+use yakt_sim_engine::cli::output::{print_error, print_json, print_line};
+use yakt_sim_engine::world::trace::fnv1a;
 
 mod catalogue;
 mod results;
@@ -85,7 +85,7 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with_all = ["together", "schedules_first", "limit", "bases", "time", "markdown"])]
     schedules_only: bool,
     /// Starts nothing new after this time (90s, 30m, 2h); the next call continues
-    #[arg(long, value_name = "TIME", value_parser = yakt_sim::internal::cli::duration)]
+    #[arg(long, value_name = "TIME", value_parser = yakt_sim_engine::cli::text::duration)]
     time: Option<Duration>,
     /// Ignores the results of earlier calls
     #[arg(long)]

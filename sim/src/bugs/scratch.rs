@@ -14,7 +14,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::Instant;
 
 use serde::de::DeserializeOwned;
-use yakt_sim::internal::world::fnv1a;
+use yakt_sim_engine::world::trace::fnv1a;
 
 use super::catalogue::{PATCH, SCHEDULES, SWITCH};
 use super::results::{Sweep, Trial};
@@ -28,6 +28,9 @@ const SOURCES: &[&str] = &[
     "rust-toolchain",
     PATCH,
     "sim/Cargo.toml",
+    "sim/engine/",
+    "sim/kraft/",
+    "sim/model/",
     "sim/src/",
     "src/",
 ];

@@ -3,12 +3,13 @@
 //! A member that has lost its disk looks like a first node. If it makes a new key, it does no harm:
 //! the clients of its former cluster do not trust it.
 
+use yakt_base::program_name::PROGRAM;
+use yakt_cluster::env::{Env, Listener, TokioEnv};
+use yakt_cluster::node::{Node, NodeOptions, RunError};
+
 use super::{Args, Extension, Settings};
-use crate::cli::{Failure, key, owner, print};
 use crate::config::KEY_FILE;
-use crate::env::{Env, Listener, TokioEnv};
-use crate::node::{Node, NodeOptions, RunError};
-use crate::program_name::PROGRAM;
+use crate::{Failure, key, owner, print};
 
 /// Whether the node is the first one, is reached from other machines, and has no security options.
 pub(super) async fn makes_key<S: Extension>(settings: &Settings<S>) -> Result<bool, Failure> {
@@ -51,7 +52,7 @@ pub(super) async fn with_new_key<S: Extension>(options: NodeOptions) -> Result<(
 }
 
 /// `yakt init`.
-pub(in crate::cli) async fn init<S: Extension>(args: Args<S::NodeFlags>) -> Result<(), Failure> {
+pub(crate) async fn init<S: Extension>(args: Args<S::NodeFlags>) -> Result<(), Failure> {
     let settings = Settings::<S>::of(&args)?;
     let (id, data) = (settings.options.id, std::path::absolute(&settings.options.data)?);
     let key = if makes_key(&settings).await? {

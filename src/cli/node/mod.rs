@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use axum::Router;
 use uuid::Uuid;
+use yakt_base::program_name::PROGRAM;
+use yakt_cluster::env::{Env, TokioEnv};
+use yakt_cluster::node::{Node, NodeOptions, REQUEST_DEADLINE, RunError};
+use yakt_cluster::transport::Transport;
 
 use super::exit::{Reported, exit_code};
 use super::signals::{asked_to_stop, end_of_stdin};
 use super::{Failure, Service, owner};
 use crate::config::{ConfigError, LogFormat, NodeFlags, Setting};
-use crate::env::{Env, TokioEnv};
-use crate::node::{Node, NodeOptions, REQUEST_DEADLINE, RunError};
-use crate::program_name::PROGRAM;
-use crate::transport::Transport;
 
 mod founding;
 
@@ -58,7 +58,7 @@ pub(crate) struct Args<F: clap::Args> {
 }
 
 /// The way in which a program serves its node. It may have a further listener.
-pub(super) trait Extension: Service {
+pub trait Extension: Service {
     /// Its own flags, such as those of the further listener.
     type NodeFlags: clap::Args;
     /// Its settings.
@@ -128,7 +128,7 @@ pub(super) async fn run<S: Extension>(
     additions: Vec<Addition<S::Machine>>,
 ) -> Result<(), Failure> {
     let spared = super::memory::spare_address_space();
-    let log = args.flags.start_log_of(owner::crate_of::<S::Machine>())?;
+    let log = args.flags.start_log_of(owner::crate_of(S::machine_path()))?;
     if let Err(error) = spared {
         tracing::warn!(%error, "cannot save address space; set MALLOC_ARENA_MAX=1");
     }

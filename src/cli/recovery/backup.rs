@@ -4,14 +4,13 @@ use std::path::PathBuf;
 
 use bytesize::ByteSize;
 use indicatif::{ProgressBar, ProgressStyle};
+use yakt_base::codec::Encoded;
+use yakt_base::program_name::PROGRAM;
+use yakt_cluster::recovery::Backup;
 
 use super::target::Target;
 use super::{about, date, named};
-use crate::cli::remote;
-use crate::cli::{Failure, Service, print};
-use crate::codec::Encoded;
-use crate::program_name::PROGRAM;
-use crate::recovery::Backup;
+use crate::{Failure, Service, print, remote};
 
 /// Copy the state of a running cluster to a file.
 ///
@@ -28,9 +27,7 @@ pub(crate) struct Args {
     force: bool,
 }
 
-pub(in crate::cli) async fn run<S: Service>(
-    Args { file, remote, force }: Args,
-) -> Result<(), Failure> {
+pub(crate) async fn run<S: Service>(Args { file, remote, force }: Args) -> Result<(), Failure> {
     let name = named(&file, "standard output");
     let mut target = Target::open(&file, force, "backup").map_err(|error| about(name, error))?;
     let style = ProgressStyle::with_template("{wide_bar} {bytes} of {total_bytes}, {eta} left")?;

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::json;
+use yakt_base::caught::catch_bug;
+use yakt_base::machine::caller::Source;
+use yakt_base::machine::command::{Instruction, Label};
+use yakt_base::machine::{Machine, Proposal, Snapshot};
+use yakt_cluster::raft::proposal_of;
 
 use super::json::Json;
 use super::{Extension, about, read_state, read_survivor};
-use crate::cli::{Failure, print};
-use crate::env::catch_bug;
-use crate::machine::caller::Source;
-use crate::machine::command::{Instruction, Label};
-use crate::machine::{Machine, Proposal, Snapshot};
-use crate::raft::proposal_of;
+use crate::{Failure, print};
 
 #[derive(clap::Args)]
 pub(crate) struct DumpFlags {
@@ -34,8 +34,8 @@ impl DumpFlags {
         self.log || self.state
     }
 
-    pub(in crate::cli) async fn run<S: Extension>(&self, path: &Path) -> Result<(), Failure> {
-        crate::cli::files::conceal_output()?;
+    pub(crate) async fn run<S: Extension>(&self, path: &Path) -> Result<(), Failure> {
+        crate::files::conceal_output()?;
         let json = Json { is_one_line: self.log, secrets: S::SECRETS };
         let until = self.until.unwrap_or(u64::MAX);
         if self.log {
@@ -93,7 +93,7 @@ async fn print_log<S: Extension>(dir: &Path, until: u64, json: Json) -> Result<(
 }
 
 /// The kind of `proposal`, and its content as JSON.
-pub(crate) fn show_entry<M: Machine>(
+pub fn show_entry<M: Machine>(
     proposal: &Proposal,
     json: Json,
 ) -> Result<(&'static str, String), Failure> {

@@ -3,38 +3,38 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
+use yakt_base::machine::examination::StateFlaw;
+use yakt_base::machine::{Machine, Replicated};
+use yakt_cluster::node::{Incompatible, NodeId};
+use yakt_cluster::recovery::Summary;
 
 use super::dump::DumpFlags;
 use super::{describe, named, read_backup, read_survivor};
-use crate::cli::{Failure, print};
-use crate::machine::examination::StateFlaw;
-use crate::machine::{Machine, Replicated};
-use crate::raft::{Incompatible, NodeId};
-use crate::recovery::Summary;
+use crate::{Failure, print};
 
 /// Verify and describe a backup or a stopped node.
 ///
 /// Every checksum is verified, and nothing is changed. For a directory, the state includes the last
 /// entries of its log, even if they are not known to be committed.
 #[derive(clap::Args)]
-pub(crate) struct Args<F: clap::Args> {
+pub struct Args<F: clap::Args> {
     /// The data directory, the backup, or - for a backup on standard input. --state also reads a report
     #[arg(value_name = "DIR|FILE")]
-    pub(crate) path: PathBuf,
+    pub path: PathBuf,
     /// Print the description as JSON
     #[arg(long)]
-    pub(crate) json: bool,
+    pub json: bool,
     #[command(flatten)]
     pub(crate) dump: DumpFlags,
 
     #[command(flatten)]
-    pub(crate) further: F,
+    pub further: F,
 }
 
 /// A backup or a directory.
-pub(crate) struct Found<M> {
+pub struct Found<M> {
     summary: Summary,
-    pub(crate) state: Result<Replicated<M>, Incompatible>,
+    pub state: Result<Replicated<M>, Incompatible>,
     /// `None` for a backup.
     directory: Option<Directory>,
 }
@@ -46,7 +46,7 @@ struct Directory {
 }
 
 impl<M: Machine> Found<M> {
-    pub(crate) async fn at(path: &Path) -> Result<Self, Failure> {
+    pub async fn at(path: &Path) -> Result<Self, Failure> {
         Ok(if path.is_dir() {
             let survivor = read_survivor(path).await?;
             let (node, is_condemned) = (survivor.node(), survivor.is_condemned());
@@ -64,7 +64,7 @@ impl<M: Machine> Found<M> {
     }
 
     /// Prints the description. `contents` summarizes a state that this program can read.
-    pub(crate) fn print(
+    pub fn print(
         &self,
         args: &Args<impl clap::Args>,
         contents: fn(&M) -> String,

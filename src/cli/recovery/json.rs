@@ -17,14 +17,14 @@ const POINTERS: [&str; 2] = ["Arc", "Box"];
 type Text = Result<String, Error>;
 
 #[derive(Clone, Copy)]
-pub(crate) struct Json {
+pub struct Json {
     pub(crate) is_one_line: bool,
     /// The names of the types whose values are hidden.
     pub(crate) secrets: &'static [&'static str],
 }
 
 impl Json {
-    pub(crate) fn of<T: Serialize + ?Sized>(self, value: &T) -> Text {
+    pub fn of<T: Serialize + ?Sized>(self, value: &T) -> Text {
         if self.hides(type_name::<T>()) { to_string("[hidden]") } else { value.serialize(self) }
     }
 
@@ -150,7 +150,7 @@ fn tagged(variant: Option<&str>, content: String) -> Text {
 }
 
 /// An array or an object.
-pub(crate) struct Group {
+pub struct Group {
     json: Json,
     brackets: [char; 2],
     variant: Option<&'static str>,
@@ -229,8 +229,9 @@ mod tests {
     use std::collections::BTreeMap;
     use std::sync::Arc;
 
+    use yakt_base::access::Secret;
+
     use super::*;
-    use crate::access::Secret;
 
     #[test]
     fn any_key_is_shown_and_no_secret_is() {

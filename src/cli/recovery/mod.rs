@@ -4,19 +4,19 @@ use std::fmt::Display;
 use std::io::{self, IsTerminal, Read};
 use std::path::Path;
 
+use yakt_base::machine::{Machine, Proposal, Replicated, Timestamp, Version};
+use yakt_base::program_name::PROGRAM;
+use yakt_cluster::env::{Env, TokioEnv};
+use yakt_cluster::node::Incompatible;
+use yakt_cluster::recovery::report::Report;
+use yakt_cluster::recovery::{Backup, RecoveryError, Summary, Survivor};
+
 use super::{Failure, Service, table};
-use crate::env::{Env, TokioEnv};
-use crate::machine::{Machine, Replicated, Version};
-use crate::machine::{Proposal, Timestamp};
-use crate::program_name::PROGRAM;
-use crate::raft::Incompatible;
-use crate::recovery::report::Report;
-use crate::recovery::{Backup, RecoveryError, Summary, Survivor};
 
 pub(super) mod backup;
-pub(super) mod dump;
-pub(super) mod inspect;
-pub(super) mod json;
+pub mod dump;
+pub mod inspect;
+pub mod json;
 pub(super) mod recover;
 pub(super) mod restore;
 pub(super) mod target;
@@ -26,7 +26,7 @@ pub(super) mod trial;
 const STANDARD_STREAM: &str = "-";
 
 /// A program's additions to these commands.
-pub(super) trait Extension: Service {
+pub trait Extension: Service {
     /// Further flags of `inspect`.
     type InspectFlags: clap::Args;
 
@@ -104,16 +104,16 @@ fn warn_of_counters<M: Machine>(path: &Path, state: &Replicated<M>) -> Result<bo
 }
 
 /// The name of `file` in messages. It is `stream` for [`STANDARD_STREAM`].
-pub(super) fn named<'a>(file: &'a Path, stream: &'a str) -> &'a Path {
+pub fn named<'a>(file: &'a Path, stream: &'a str) -> &'a Path {
     if file.as_os_str() == STANDARD_STREAM { Path::new(stream) } else { file }
 }
 
 /// An error about the file or directory `path`.
-pub(super) fn about(path: &Path, error: impl Display) -> Failure {
+pub fn about(path: &Path, error: impl Display) -> Failure {
     format!("{}: {error}", path.display()).into()
 }
 
-pub(super) fn read_backup(file: &Path) -> Result<Backup, Failure> {
+pub fn read_backup(file: &Path) -> Result<Backup, Failure> {
     read_state(file, false)
 }
 
@@ -144,7 +144,7 @@ fn read_input() -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-pub(super) async fn read_survivor(dir: &Path) -> Result<Survivor, Failure> {
+pub async fn read_survivor(dir: &Path) -> Result<Survivor, Failure> {
     if !std::fs::metadata(dir).map_err(|error| about(dir, error))?.is_dir() {
         return Err(about(dir, "this is not a directory"));
     }
@@ -159,7 +159,7 @@ pub(super) async fn read_survivor(dir: &Path) -> Result<Survivor, Failure> {
 }
 
 /// Adds `dir` to the errors that lack it.
-pub(super) fn explain(dir: &Path, error: RecoveryError) -> Failure {
+pub fn explain(dir: &Path, error: RecoveryError) -> Failure {
     match error {
         RecoveryError::Open(_) | RecoveryError::Incompatible(_) => about(dir, error),
         _ => error.into(),
@@ -167,7 +167,7 @@ pub(super) fn explain(dir: &Path, error: RecoveryError) -> Failure {
 }
 
 /// `time` as a date in UTC, such as `2026-12-26 20:15:09 UTC`. Dates end in the year 9999.
-pub(super) fn date(time: Timestamp) -> String {
+pub fn date(time: Timestamp) -> String {
     let micros = i64::try_from(time.micros()).unwrap_or(i64::MAX);
     let moment = jiff::Timestamp::from_microsecond(micros).unwrap_or(jiff::Timestamp::MAX);
     moment.strftime("%F %T UTC").to_string()
@@ -212,10 +212,10 @@ mod tests {
 
 /// The choice about the tokens in restored data.
 #[derive(clap::Args)]
-pub(super) struct TokenFlags {
+pub struct TokenFlags {
     /// Let the tokens work, although the data may lack a revocation
     #[arg(long)]
-    pub(super) keep_tokens: bool,
+    pub keep_tokens: bool,
 }
 
 impl TokenFlags {

@@ -5,16 +5,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use yakt_base::program_name::PROGRAM;
+use yakt_cluster::env::TokioEnv;
+use yakt_cluster::node::{ClusterStatus, Incompatible};
+use yakt_cluster::recovery::{SummaryMember, Survivor};
+use yakt_cluster::remote::ClientError;
 
 use super::{Extension, date, describe, explain, read_survivor, runnable, warn_of_counters};
-use crate::cli::remote::{self, Endpoints};
-use crate::cli::{Failure, owner, print, table};
-use crate::env::TokioEnv;
-use crate::node::ClusterStatus;
-use crate::program_name::PROGRAM;
-use crate::raft::Incompatible;
-use crate::recovery::{SummaryMember, Survivor};
-use crate::remote::ClientError;
+use crate::remote::{self, Endpoints};
+use crate::{Failure, owner, print, table};
 
 /// Longest time to wait for the answer of another member.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
@@ -48,7 +47,7 @@ pub(crate) struct Args {
     remote: remote::Flags,
 }
 
-pub(in crate::cli) async fn run<S: Extension>(args: Args) -> Result<(), Failure> {
+pub(crate) async fn run<S: Extension>(args: Args) -> Result<(), Failure> {
     let mut survivors = Vec::new();
     for dir in &args.dirs {
         S::check_recoverable(dir)?;
@@ -207,7 +206,7 @@ fn still_running(running: &[ClusterStatus]) -> String {
 }
 
 /// Asks on a terminal. Without one, the answer is no.
-pub(in crate::cli) fn is_confirmed(question: &str) -> io::Result<bool> {
+pub(crate) fn is_confirmed(question: &str) -> io::Result<bool> {
     if !io::stdin().is_terminal() {
         return Ok(false);
     }

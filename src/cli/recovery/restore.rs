@@ -2,14 +2,15 @@
 
 use std::path::PathBuf;
 
+use yakt_base::program_name::PROGRAM;
+use yakt_cluster::env::TokioEnv;
+use yakt_cluster::node::NodeId;
+
 use super::recover::is_confirmed;
 use super::{
     Extension, TokenFlags, about, date, explain, named, read_backup, runnable, warn_of_counters,
 };
-use crate::cli::{Failure, owner, print};
-use crate::env::TokioEnv;
-use crate::program_name::PROGRAM;
-use crate::raft::NodeId;
+use crate::{Failure, owner, print};
 
 const QUESTION: &str = "restore nevertheless";
 
@@ -35,7 +36,7 @@ pub(crate) struct Args {
     tokens: TokenFlags,
 }
 
-pub(in crate::cli) async fn run<S: Extension>(
+pub(crate) async fn run<S: Extension>(
     Args { file, id, data, yes, tokens }: Args,
 ) -> Result<(), Failure> {
     if file.is_dir() {

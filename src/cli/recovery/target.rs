@@ -8,15 +8,15 @@ use std::os::unix::fs::{FileExt, FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use yakt_base::codec::Encoded;
 
 use super::STANDARD_STREAM;
-use crate::cli::files::{PRIVATE, conceal, save_checked};
-use crate::codec::Encoded;
+use crate::files::{PRIVATE, conceal, save_checked};
 
 /// A written file is read in pieces of this many bytes.
 const PIECE_BYTES: usize = 1 << 20;
 
-pub(in crate::cli) enum Target {
+pub(crate) enum Target {
     /// A file, which appears only when it is complete.
     File(PathBuf),
     /// Standard output, a pipe or a device.
@@ -25,7 +25,7 @@ pub(in crate::cli) enum Target {
 
 impl Target {
     /// Checks `path` before the download. `force` allows an existing file. `noun` names the content.
-    pub(in crate::cli) fn open(path: &Path, force: bool, noun: &str) -> io::Result<Self> {
+    pub(crate) fn open(path: &Path, force: bool, noun: &str) -> io::Result<Self> {
         let output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
         if path.as_os_str() == STANDARD_STREAM {
             return Self::stream(output, noun);
@@ -66,7 +66,7 @@ impl Target {
 
     /// Writes `bytes`, if `check` accepts their part `state`. A file is checked from the disk, so
     /// that the bytes and the decoded state are not in memory together.
-    pub(in crate::cli) fn write(
+    pub(crate) fn write(
         &mut self,
         bytes: Bytes,
         state: Range<usize>,

@@ -2,12 +2,13 @@
 
 use std::path::PathBuf;
 
+use yakt_cluster::env::TokioEnv;
+use yakt_cluster::node::Incompatible;
+use yakt_cluster::recovery::TrialError;
+
 use super::recover::is_confirmed;
 use super::{about, explain, read_survivor};
-use crate::cli::{Failure, Service, owner, print};
-use crate::env::TokioEnv;
-use crate::raft::Incompatible;
-use crate::recovery::TrialError;
+use crate::{Failure, Service, owner, print};
 
 /// Try this program on a copy of a node's directory, before a rollout.
 ///
@@ -35,7 +36,7 @@ pub(crate) struct AcceptArgs {
     yes: bool,
 }
 
-pub(in crate::cli) async fn run<S: Service>(TryArgs { dir }: TryArgs) -> Result<(), Failure> {
+pub(crate) async fn run<S: Service>(TryArgs { dir }: TryArgs) -> Result<(), Failure> {
     owner::check(&dir)?;
     let trial =
         read_survivor(&dir).await?.try_program::<S::Machine>().map_err(|it| about(&dir, it))?;
@@ -50,15 +51,13 @@ pub(in crate::cli) async fn run<S: Service>(TryArgs { dir }: TryArgs) -> Result<
     trial.warnings.iter().try_for_each(|warning| print::result(format_args!("warning: {warning}")))
 }
 
-pub(in crate::cli) async fn accept<S: Service>(
-    AcceptArgs { dir, yes }: AcceptArgs,
-) -> Result<(), Failure> {
+pub(crate) async fn accept<S: Service>(AcceptArgs { dir, yes }: AcceptArgs) -> Result<(), Failure> {
     owner::check(&dir)?;
     let survivor = read_survivor(&dir).await?;
     survivor
         .state::<S::Machine>()
         .map_err(|it| about(&dir, format_args!("nothing was changed: {it}")))?;
-    let Err(TrialError::Replay(Incompatible::OtherResult { index, what })) =
+    let Err(TrialError::Replay(Incompatible::OtherResult { index, what, .. })) =
         survivor.try_program::<S::Machine>()
     else {
         return print::result("This program repeats the stored results, so nothing was changed.");

@@ -7,16 +7,16 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use yakt_base::codec::decode_versioned;
+use yakt_base::machine::Timestamp;
+use yakt_cluster::env::{Env, TokioEnv};
+use yakt_cluster::node::{ClusterStatus, NodeReport, STORED_BYTES_MAX, StoredData};
+use yakt_cluster::recovery::Backup;
+use yakt_cluster::recovery::report::AskedNode;
+use yakt_cluster::remote::ClientError;
 
-use crate::cli::Failure;
-use crate::cli::remote::Endpoints;
-use crate::codec::decode_versioned;
-use crate::env::{Env, TokioEnv};
-use crate::machine::Timestamp;
-use crate::node::{ClusterStatus, NodeReport, STORED_BYTES_MAX, StoredData};
-use crate::recovery::Backup;
-use crate::recovery::report::AskedNode;
-use crate::remote::ClientError;
+use crate::Failure;
+use crate::remote::Endpoints;
 
 pub(super) const METRICS: &str = "/metrics";
 
@@ -73,7 +73,7 @@ pub(super) async fn ask_all(remote: &Endpoints, pages: &[&str]) -> Result<Vec<As
     let clusters = nodes.iter().filter_map(|it| it.cluster()?.cluster_id);
     if let [one, other, ..] = clusters.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>()[..]
     {
-        crate::cli::print::notice(format_args!(
+        crate::print::notice(format_args!(
             "warning: the nodes belong to different clusters, {one} and {other}\n"
         ));
     }

@@ -9,30 +9,29 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use bytesize::ByteSize;
 use serde_json::Value;
+use yakt_base::caught::catch_bug;
+use yakt_base::machine::{Proposal, Timestamp};
+use yakt_base::program_name::PROGRAM;
+use yakt_base::redact::{HIDDEN, Redaction, Redactor};
+use yakt_cluster::node::{ClusterStatus, StoredData};
+use yakt_cluster::recovery::report::{AskedNode, Excerpt, FORM, Report};
 
 use super::recovery::json::Json;
 use super::recovery::target::Target;
 use super::recovery::{self, about, named};
 use super::remote::{self, Endpoints};
 use super::{Failure, print};
-use crate::env::catch_bug;
-use crate::machine::{Proposal, Timestamp};
-use crate::node::{ClusterStatus, StoredData};
-use crate::program_name::PROGRAM;
-use crate::recovery::excerpt::Redaction;
-use crate::recovery::redact::{HIDDEN, Redactor};
-use crate::recovery::report::{AskedNode, Excerpt, FORM, Report};
 
 mod collect;
 
 /// The modules whose log lines may quote a service's state, commands or panics.
 const QUOTING_TARGETS: [&str; 6] = [
-    "yakt::app",
-    "yakt::node::findings",
-    "yakt::node::guards",
-    "yakt::node::setup",
-    "yakt::raft::machine_health",
-    "yakt::raft::state_machine",
+    "yakt_cluster::app",
+    "yakt_cluster::node::findings",
+    "yakt_cluster::node::guards",
+    "yakt_cluster::node::setup",
+    "yakt_cluster::raft::machine_health",
+    "yakt_cluster::raft::state_machine",
 ];
 
 /// Write one file with everything that a bug report needs, without credentials.
@@ -63,7 +62,7 @@ pub(crate) struct ServiceFlags {
 }
 
 /// A program's part in a report.
-pub(super) trait Extension: recovery::Extension {
+pub trait Extension: recovery::Extension {
     /// Further flags of `report`.
     type ReportFlags: clap::Args;
 

@@ -4,12 +4,12 @@ use std::path::Path;
 
 use super::process::Process;
 use super::secure::Secrets;
-use crate::cli::Failure;
-use crate::cli::remote::Endpoints;
+use crate::Failure;
+use crate::remote::Endpoints;
 
 /// Further flags of `up`, and the further processes that they start. `up` calls the methods in
 /// this order.
-pub(in crate::cli) trait Extension: clap::Args {
+pub trait Extension: clap::Args {
     /// The number of a node's ports after those for Raft and HTTP.
     fn ports(&self) -> u32 {
         0

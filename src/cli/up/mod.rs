@@ -11,6 +11,7 @@ use std::time::Duration;
 use tokio::process::Child;
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
+use yakt_base::program_name::PROGRAM;
 
 use self::process::Process;
 use self::secure::Secrets;
@@ -19,22 +20,21 @@ use super::remote::Endpoints;
 use super::signals::asked_to_stop;
 use super::{Failure, print};
 use crate::config::{host_name, parse_size};
-use crate::program_name::PROGRAM;
 
 mod extension;
-pub(super) mod process;
-pub(super) mod secure;
+pub mod process;
+pub mod secure;
 
-pub(super) use self::extension::Extension;
+pub use self::extension::Extension;
 
 /// Pause between two checks of the nodes.
-pub(super) const WATCH_INTERVAL: Duration = Duration::from_millis(100);
+pub const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Longest time that a node may take to answer a readiness or status request.
-pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+pub const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
 /// Longest time that a cluster may take to start.
-pub(super) const START_LIMIT: Duration = Duration::from_secs(30);
+pub const START_LIMIT: Duration = Duration::from_secs(30);
 
 /// Longest time that a node may take to stop. Then it is killed.
 const STOP_LIMIT: Duration = Duration::from_secs(20);

@@ -9,19 +9,19 @@ use hyper::body::Bytes;
 use tokio::process::{Child, Command};
 use tokio::time::Instant;
 use uuid::Uuid;
+use yakt_base::program_name::PROGRAM;
+use yakt_cluster::env::{TokioEnv, rt};
+use yakt_cluster::http::INSTANCE_HEADER;
+use yakt_cluster::node::ClusterStatus;
 
 use super::ANSWER_LIMIT;
-use crate::cli::exit::{CONDEMNED_STATUS, INCOMPATIBLE_STATUS, REMOVED_STATUS};
-use crate::cli::owner::is_claimed;
-use crate::cli::remote::Endpoints;
-use crate::cli::{Failure, node, print};
-use crate::env::{TokioEnv, rt};
-use crate::http::INSTANCE_HEADER;
-use crate::node::ClusterStatus;
-use crate::program_name::PROGRAM;
+use crate::exit::{CONDEMNED_STATUS, INCOMPATIBLE_STATUS, REMOVED_STATUS};
+use crate::owner::is_claimed;
+use crate::remote::Endpoints;
+use crate::{Failure, node, print};
 
 /// Runs this program with `args`, until its standard input is closed.
-pub(in crate::cli) fn spawn(args: &[String], log: &Path) -> Result<Child, Failure> {
+pub fn spawn(args: &[String], log: &Path) -> Result<Child, Failure> {
     let out = File::options().create(true).append(true).open(log);
     let out = out.map_err(|error| format!("cannot open {}: {error}", log.display()))?;
     let file = std::env::current_exe()?;
@@ -51,24 +51,24 @@ pub(in crate::cli) fn spawn(args: &[String], log: &Path) -> Result<Child, Failur
 }
 
 /// This program with `args`, for a shell.
-pub(in crate::cli) fn command_line(args: &[String]) -> String {
+pub fn command_line(args: &[String]) -> String {
     let program = std::env::args().next().unwrap_or_else(|| PROGRAM.to_string());
     [program].iter().chain(args).map(|word| print::word(word)).collect::<Vec<_>>().join(" ")
 }
 
 /// One node's process.
-pub(in crate::cli) struct Process {
+pub struct Process {
     pub(super) id: u16,
     pub(super) raft: String,
-    pub(in crate::cli) http: String,
+    pub http: String,
     pub(super) data: PathBuf,
     pub(super) log: PathBuf,
     /// The other nodes' Raft addresses and data directories.
     pub(super) others: Vec<(u16, String, PathBuf)>,
     /// The flags of `yakt up` that the node gets.
     pub(super) flags: Vec<String>,
-    pub(in crate::cli) remote: Endpoints,
-    pub(in crate::cli) child: Option<Child>,
+    pub(crate) remote: Endpoints,
+    pub child: Option<Child>,
     /// The id that the child returns in its answers. Another process that listens at the child's
     /// address returns another id, or none.
     pub(super) instance: Uuid,
@@ -128,7 +128,7 @@ impl Process {
 
     /// Sends a GET request to the node's address. On success, returns the instance id of the
     /// responding process, if the route names it, and the body.
-    pub(in crate::cli) async fn ask(&self, path: &str) -> Option<(Option<Uuid>, Bytes)> {
+    pub async fn ask(&self, path: &str) -> Option<(Option<Uuid>, Bytes)> {
         let mut connection = self.remote.connection(&self.http).with_limit(ANSWER_LIMIT);
         let request = Request::get(path).body(Bytes::new()).ok()?;
         let answer = connection.send(request).await.ok().filter(|a| a.status().is_success())?;

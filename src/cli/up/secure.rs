@@ -2,20 +2,21 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::access::AccessRole;
-use crate::cli::cert::{AUTHORITY_DAYS, Folder};
-use crate::cli::files::PRIVATE;
-use crate::cli::{Failure, print};
+use yakt_base::access::AccessRole;
+use yakt_cluster::env::TokioEnv;
+use yakt_cluster::node::random_token;
+use yakt_cluster::remote::Credentials;
+use yakt_cluster::transport::{NODE_UNIT, TlsOptions};
+
+use crate::cert::{AUTHORITY_DAYS, Folder};
 use crate::config::read_secret;
-use crate::env::TokioEnv;
-use crate::node::random_token;
-use crate::remote::Credentials;
-use crate::transport::{NODE_UNIT, TlsOptions};
+use crate::files::PRIVATE;
+use crate::{Failure, print};
 
 /// The hosts in the certificate of a server.
-pub(crate) const LOOPBACK: [&str; 2] = ["127.0.0.1", "localhost"];
+pub const LOOPBACK: [&str; 2] = ["127.0.0.1", "localhost"];
 
-pub(crate) struct Secrets(Folder);
+pub struct Secrets(Folder);
 
 impl Secrets {
     /// Creates the files that are missing.
@@ -40,7 +41,7 @@ impl Secrets {
     }
 
     /// Creates the certificate `name`, if it is missing.
-    pub(crate) fn provide(&self, name: &str, unit: &str, hosts: &[&str]) -> Result<(), Failure> {
+    pub fn provide(&self, name: &str, unit: &str, hosts: &[&str]) -> Result<(), Failure> {
         if self.pem(name).exists() {
             return Ok(());
         }
@@ -48,7 +49,7 @@ impl Secrets {
         self.0.issue(name, unit, &hosts, AUTHORITY_DAYS)
     }
 
-    pub(crate) fn pem(&self, name: &str) -> PathBuf {
+    pub fn pem(&self, name: &str) -> PathBuf {
         self.0.pem(name)
     }
 

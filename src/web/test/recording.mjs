@@ -1,5 +1,5 @@
 // The recording of an invented run, for tests of the report and for work on it. Its form is that of
-// `sim/src/record/recording.rs`.
+// `sim/engine/record/recording.rs`.
 //
 // Node 1 leads term 1, and is cut off at 4 s. Node 3 is elected, and a client still reads an old state
 // from node 1. Node 1 then removes its last entries. Node 4 loses its power, node 5 is paused, and node 3
@@ -163,7 +163,7 @@ export function recording({ pause = 150 } = {}) {
   };
 }
 
-/** The report as `sim/src/report/mod.rs` writes it. */
+/** The report as `sim/engine/report/mod.rs` writes it. */
 export function render(template, recording, seed = "18446744073709551615") {
   const json = JSON.stringify(recording).replaceAll("<", "\\u003c");
   return template.replace("{{seed}}", seed).replace("{{recording}}", () => json);

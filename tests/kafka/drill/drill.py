@@ -11,11 +11,12 @@ import jvm
 import plan
 import segments
 from client import Client
-from cluster import Cluster
 from harness import Case, until
 from judges import Findings, HealthJudge, LossJudge
 from staff import Operator
 from traffic import Traffic
+
+from cluster import Cluster
 
 # The seconds for which a fault lasts that harms no producer, and that `health` does not name.
 HARMLESS_SECONDS = 12

@@ -6,20 +6,18 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use yakt::internal::codec::{decode_versioned, encode_versioned};
-use yakt::internal::kafka::inspect::{self, Proposed};
-use yakt::internal::metadata::{Audience, Deleted, HISTORY_WINDOW, SnapshotKind, State};
 use yakt::machine::{Applied, Machine, Outcome, Proposal, Replicated, Snapshot, Timestamp};
 use yakt::metadata::{BrokerId, Record};
+use yakt_base::codec::{decode_versioned, encode_versioned};
+use yakt_controller::kafka::inspect::{self, Proposed};
+use yakt_metadata::limits::HISTORY_WINDOW;
+use yakt_metadata::{Audience, Deleted, SnapshotKind, State};
+use yakt_sim_model::kafka::records::same_records;
+use yakt_sim_model::{Command, Model, placed};
 
-use self::model::kafka::records::same_records;
-use self::model::{Command, Model, placed};
 use self::plan::Step;
 
 pub(crate) mod kafka;
-#[allow(dead_code, reason = "the simulator uses the rest")]
-#[path = "../../../sim/src/metadata/model/mod.rs"]
-pub(crate) mod model;
 pub(crate) mod plan;
 
 /// The metadata as nodes replicate it.

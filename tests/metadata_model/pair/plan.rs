@@ -6,21 +6,20 @@
 
 use std::collections::BTreeMap;
 
-use yakt::internal::kafka::inspect::Proposed;
-use yakt::internal::metadata::{
-    AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, ConfigOperation,
-    CreatePartition, CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Election, IsrMember,
-    Layout, ReassignPartition, RegisterBroker, RegisterProducer, Session, UnregisterBroker,
-    UpdateBroker, UpdateFeature,
-};
-use yakt::machine::{IdempotencyKey, Proposal, Timestamp};
+use yakt::machine::{IdempotencyKey, Timestamp};
 use yakt::metadata::{
     BrokerId, BrokerRef, BrokerStatus, ConfigResource, Epoch, FeatureName, FeatureRange,
     Incarnation, LeaderChoice, LeaderEpoch, PartitionEpoch, PartitionId, ProducerId, RackId,
     RecordOffset, SecurityProtocol, Uuid,
 };
-
-use super::model::{Command, Model};
+use yakt_controller::kafka::inspect::Proposed;
+use yakt_metadata::{
+    AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, ConfigOperation,
+    CreatePartition, CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Election, IsrMember,
+    Layout, ReassignPartition, RegisterBroker, RegisterProducer, Session, UnregisterBroker,
+    UpdateBroker, UpdateFeature,
+};
+use yakt_sim_model::{Command, Model};
 
 /// One step of a case.
 #[derive(Clone, Debug)]
@@ -35,16 +34,6 @@ pub(crate) enum Step {
     Check,
     /// Encodes the state as a snapshot, decodes it, and continues with the result.
     Restore,
-}
-
-impl Command {
-    /// `None` if the command needs a later version of the machine than `active`.
-    pub(crate) fn proposal(&self, active: u32) -> Option<Proposal> {
-        let mut proposal = Proposal::tick(self.clock);
-        proposal.command = self.content.encode(active).ok()?;
-        proposal.key = self.key.clone().filter(|_| proposal.command.is_some());
-        Some(proposal)
-    }
 }
 
 /// A planned command.

@@ -3,10 +3,10 @@
 use std::fs;
 use std::io::ErrorKind;
 
-use yakt::internal::kafka::KafkaOptions;
-use yakt::internal::kafka::folder::Source;
-use yakt::internal::kafka::protocol::records::LogRecord;
 use yakt::machine::Timestamp;
+use yakt_controller::kafka::KafkaOptions;
+use yakt_controller::kafka::folder::Source;
+use yakt_controller::kafka::protocol::records::LogRecord;
 
 use super::{
     EPOCH, FIRST_LOG, Folder, INNER, META, Site, batch, contents, files, level, password, topic,

@@ -4,10 +4,10 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use serde_json::Value;
-use yakt::internal::kafka::protocol::admin::UnregisterBrokerRequest;
-use yakt::internal::kafka::protocol::controllers::ControllerRegistrationRequest;
-use yakt::internal::kafka::protocol::records::LogRecord;
 use yakt::metadata::{KafkaClusterId, Uuid};
+use yakt_controller::kafka::protocol::admin::UnregisterBrokerRequest;
+use yakt_controller::kafka::protocol::controllers::ControllerRegistrationRequest;
+use yakt_controller::kafka::protocol::records::LogRecord;
 
 use super::{INNER, Site, files, listeners};
 use crate::kafka_client::{call, listener};

@@ -4,10 +4,10 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use serde_json::json;
-use yakt::internal::kafka::protocol::admin::UnregisterBrokerRequest;
-use yakt::internal::kafka::protocol::brokers::BrokerHeartbeatRequest;
-use yakt::internal::kafka::protocol::records::{LogRecord, PartitionRecord};
 use yakt::metadata::Uuid;
+use yakt_controller::kafka::protocol::admin::UnregisterBrokerRequest;
+use yakt_controller::kafka::protocol::brokers::BrokerHeartbeatRequest;
+use yakt_controller::kafka::protocol::records::{LogRecord, PartitionRecord};
 
 use super::{EPOCH, INNER, META, Site, contents, files, registration, topic};
 use crate::client::Request;

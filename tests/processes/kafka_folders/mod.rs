@@ -7,14 +7,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use yakt::internal::kafka::protocol::METADATA_TOPIC_ID;
-use yakt::internal::kafka::protocol::batch::{Batch, BatchWriter};
-use yakt::internal::kafka::protocol::brokers::BrokerListener;
-use yakt::internal::kafka::protocol::quorum::{
+use yakt::metadata::Uuid;
+use yakt_controller::kafka::protocol::METADATA_TOPIC_ID;
+use yakt_controller::kafka::protocol::batch::{Batch, BatchWriter};
+use yakt_controller::kafka::protocol::brokers::BrokerListener;
+use yakt_controller::kafka::protocol::quorum::{
     FetchPartition, FetchRequest, FetchTopic, FetchedPartition, ReplicaState,
 };
-use yakt::internal::kafka::protocol::records::{self, LogRecord};
-use yakt::metadata::Uuid;
+use yakt_controller::kafka::protocol::records::{self, LogRecord};
 
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};

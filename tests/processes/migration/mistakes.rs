@@ -1,6 +1,6 @@
 //! Malformed settings, wrong addresses, and a second quorum.
 
-use yakt::internal::kafka::protocol::{METADATA_TOPIC, quorum};
+use yakt_controller::kafka::protocol::{METADATA_TOPIC, quorum};
 
 use super::{CHECK, FILE, Pair, ends};
 use crate::cluster::{Process, wait_for};

@@ -354,7 +354,7 @@ fn a_freeze_is_lifted_only_if_confirmed_and_the_export_is_unused() {
 
     pair.freeze().expect(200);
     pair.kafka.script().leader =
-        yakt::internal::kafka::protocol::quorum::Leader { id: -1, epoch: 1 << 30 };
+        yakt_controller::kafka::protocol::quorum::Leader { id: -1, epoch: 1 << 30 };
     pair.run("kafka thaw --yes", 1, "controller 100: running on the export");
     pair.run("kafka export out --controllers=7@h.invalid:1 --yes", 1, "running on the export");
 }

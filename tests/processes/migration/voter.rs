@@ -6,15 +6,15 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{sleep, spawn};
 use std::time::Duration;
 
-use yakt::internal::kafka::protocol::batch::{Batch, BatchWriter};
-use yakt::internal::kafka::protocol::records::{
+use yakt::metadata::Uuid;
+use yakt_controller::kafka::protocol::batch::{Batch, BatchWriter};
+use yakt_controller::kafka::protocol::records::{
     FeatureLevelRecord, LogRecord, RegisterBrokerRecord, SnapshotFooterRecord, SnapshotHeaderRecord,
 };
-use yakt::internal::kafka::protocol::{
+use yakt_controller::kafka::protocol::{
     Header, METADATA_TOPIC_ID, Request, admin, brokers, code, decode_response, election,
     encode_request, quorum,
 };
-use yakt::metadata::Uuid;
 
 pub(super) const ID: i32 = 100;
 

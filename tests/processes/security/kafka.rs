@@ -6,12 +6,12 @@ use std::net::SocketAddr;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use yakt::env::TokioEnv;
-use yakt::internal::kafka::protocol::security::{self, acl};
-use yakt::internal::kafka::protocol::{
+use yakt_cluster::transport::Transport;
+use yakt_controller::kafka::protocol::security::{self, acl};
+use yakt_controller::kafka::protocol::{
     APIS, Request, admin, brokers, code, controllers, decode_response, encode_request, quorum,
     resource, tokens,
 };
-use yakt::internal::transport::Transport;
 
 use super::{block_on, single, transport, words};
 use crate::cluster::{Cluster, wait_for};

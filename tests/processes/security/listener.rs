@@ -4,11 +4,11 @@ use std::fs;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use yakt::env::{TokioEnv, rt};
-use yakt::internal::kafka::protocol::quorum::DescribeClusterRequest;
-use yakt::internal::kafka::protocol::security::{SaslAuthenticateRequest, SaslHandshakeRequest};
-use yakt::internal::kafka::protocol::{code, decode_response, encode_request};
-use yakt::internal::transport::Transport;
 use yakt::transport::TlsOptions;
+use yakt_cluster::transport::Transport;
+use yakt_controller::kafka::protocol::quorum::DescribeClusterRequest;
+use yakt_controller::kafka::protocol::security::{SaslAuthenticateRequest, SaslHandshakeRequest};
+use yakt_controller::kafka::protocol::{code, decode_response, encode_request};
 
 use super::kafka::listener;
 use super::properties::{AUTHORIZER, PLAIN, STORES, planned};

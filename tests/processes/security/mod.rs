@@ -8,9 +8,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use yakt::env::TokioEnv;
-use yakt::internal::transport::Transport;
 use yakt::transport::TlsOptions;
 use yakt::transport::authority::{Authority, Key, Validity};
+use yakt_cluster::transport::Transport;
 
 use crate::client::Request;
 use crate::cluster::{Cluster, Process, voters, wait_for};

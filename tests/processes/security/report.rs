@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 
-use yakt::internal::recovery::Report;
+use yakt_cluster::recovery::report::Report;
 
 use super::{ADMIN, admin, attempt, file, kafka, planned, start};
 use crate::cluster::wait_for;
@@ -77,7 +77,7 @@ fn a_report_has_no_secret_and_needs_an_admin() {
     assert_eq!(hashes.len(), 1);
     secrets.extend(hashes.into_iter().map(Vec::from));
     let state = yakt::recovery::Backup::read(backup.clone()).unwrap();
-    let state = state.state::<yakt::internal::metadata::State>().unwrap();
+    let state = state.state::<yakt_metadata::State>().unwrap();
     let users =
         state.kafka().unwrap().security_records().map(|it| serde_json::to_value(it).unwrap());
     for keys in users.map(|it| it["Scram"][2].clone()).filter(serde_json::Value::is_object) {

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::{Builder, Runtime};
 use yakt::env::{Env, TokioEnv};
-use yakt::internal::kafka::protocol::{self, METADATA_TOPIC_ID, Request, quorum, security};
-use yakt::internal::transport::Wire;
+use yakt_cluster::transport::Wire;
+use yakt_controller::kafka::protocol::{self, METADATA_TOPIC_ID, Request, quorum, security};
 
 use super::{ADMIN, admin, attempt, file, kafka, planned, single, start, transport, words};
 use crate::cluster::{Cluster, wait_for};

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use yakt::access::Secret;
 use yakt::client::{Connection, Credentials};
 use yakt::env::TokioEnv;
-use yakt::internal::kafka::protocol::admin::{ConfigQuery, DescribeConfigsRequest};
-use yakt::internal::kafka::protocol::resource;
+use yakt_controller::kafka::protocol::admin::{ConfigQuery, DescribeConfigsRequest};
+use yakt_controller::kafka::protocol::resource;
 
 use super::{admin, block_on, single, tls, words};
 use crate::cluster::Cluster;
@@ -80,7 +80,7 @@ fn ask(
 /// Each route of the API, and an unknown one: the method, the pattern, and a harmless path.
 fn all_routes() -> Vec<(String, String, String)> {
     let api: Value =
-        serde_json::from_str(include_str!("../../../src/kraft/http/openapi.json")).unwrap();
+        serde_json::from_str(include_str!("../../../src/controller/http/openapi.json")).unwrap();
     let mut routes = vec![("GET".to_owned(), "/unknown".to_owned(), "/unknown".to_owned())];
     for (route, methods) in api["paths"].as_object().unwrap() {
         for method in methods.as_object().unwrap().keys() {

@@ -1,4 +1,4 @@
-// The recording that the page contains: `sim/src/record/recording.rs` explains the fields. Times are
+// The recording that the page contains: `sim/engine/record/recording.rs` explains the fields. Times are
 // milliseconds of virtual time since the start of the run.
 
 import type { Role } from "../shared/lanes";

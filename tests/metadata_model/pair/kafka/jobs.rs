@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use yakt::internal::kafka::inspect::Proposed;
-use yakt::internal::metadata::{
-    AlterConfigs, AlterPartition, Change, ConfigChange, ConfigOperation, HealChange, HealSettings,
-    IsrMember, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaChange, ScopedGoal,
-};
 use yakt::machine::Timestamp;
 use yakt::metadata::{BrokerId, ConfigResource, JobAction, JobScope};
+use yakt_controller::kafka::inspect::Proposed;
+use yakt_metadata::{
+    AlterConfigs, AlterPartition, Change, Command as KafkaChange, ConfigChange, ConfigOperation,
+    HealChange, HealSettings, IsrMember, JobChange, JobGoal, JobMove, JobOutlook, JobPace,
+    ScopedGoal,
+};
+use yakt_sim_model::jobs::{LISTS, RATES};
 
-use super::super::model::jobs::{LISTS, RATES};
 use super::super::plan::session;
 use super::{Draw, of};
 

@@ -2,24 +2,24 @@
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use yakt::internal::kafka::inspect::Proposed;
-use yakt::internal::kafka::protocol::records::{LogRecord, PartitionRecord, RegisterBrokerRecord};
-use yakt::internal::metadata::{
-    AllocateProducerIds, AlterConfigs, AlterPartition, BrokerFile, Change, ChosenLeader,
-    ChosenLeaders, ClientResource, ConfigChange, ConfigOperation, CreateTopic, DeleteTopic,
-    ElectLeaders, Election, ElectionCause, Finding, IsrMember, KafkaChange, KafkaResource, Layout,
-    ReassignPartition, RegisterBroker, ReplicaDirectory, Revival, Session, TokenPeriod,
-    UnregisterBroker, UpdateFeature,
-};
 use yakt::machine::Timestamp;
 use yakt::metadata::{
     BrokerRef, ConfigResource, ElectionRule, FeatureRange, Incarnation, ScramMechanism, Uuid,
 };
-
-use super::model::kafka::known_configs::{
+use yakt_controller::kafka::inspect::Proposed;
+use yakt_controller::kafka::protocol::records::{LogRecord, PartitionRecord, RegisterBrokerRecord};
+use yakt_metadata::{
+    AllocateProducerIds, AlterConfigs, AlterPartition, BrokerFile, Change, ChosenLeader,
+    ChosenLeaders, ClientResource, Command as KafkaChange, ConfigChange, ConfigOperation,
+    CreateTopic, DeleteTopic, ElectLeaders, Election, ElectionCause, Finding, IsrMember,
+    KafkaResource, Layout, ReassignPartition, RegisterBroker, ReplicaDirectory, Revival, Session,
+    TokenPeriod, UnregisterBroker, UpdateFeature,
+};
+use yakt_sim_model::kafka::known_configs::{
     OF_BROKERS, OF_GROUPS, OF_SUBSCRIPTIONS, OF_TOPICS, Sample,
 };
-use super::model::{Command, Model};
+use yakt_sim_model::{Command, Model};
+
 use super::plan::session;
 
 pub(crate) mod jobs;

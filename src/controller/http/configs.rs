@@ -1,0 +1,147 @@
+//! The endpoints about the configs of topics and brokers.
+
+use axum::Json;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use yakt_base::access::Need;
+use yakt_base::machine::Timestamp;
+use yakt_cluster::env::Env;
+use yakt_cluster::http::Problem;
+use yakt_cluster::http::access::Principal;
+use yakt_cluster::http::description::{BODY, refusals};
+use yakt_metadata::{ConfigDescription, RejectionCode, ResourceType};
+
+use super::extract::{Consistency, Query};
+use super::later_fields::OfConfig;
+use super::problems::{code_of, problem_of};
+use super::schema::{ConfigEnvelope, READ, WRITE, rejections};
+use super::write::{Write, WriteParams, changed};
+use crate::api::AlterConfigsRequest;
+use crate::service::{Service, config_resource};
+
+refusals! {
+    AlterRefusals: BODY, WRITE,
+        rejections([
+            RejectionCode::InvalidConfig,
+            RejectionCode::UnknownTopic,
+            RejectionCode::UnknownBroker,
+            RejectionCode::BrokerClosed,
+        ]);
+    DescribeRefusals: READ,
+        rejections([RejectionCode::UnknownTopic, RejectionCode::UnknownBroker]);
+}
+
+/// Change configs of a topic or broker
+///
+/// Either all changes take effect, or none. The answer contains one record: the result for the
+/// first config in the request.
+#[cfg_attr(test, utoipa::path(
+    post,
+    path = "/alter_configs",
+    operation_id = "alterConfigs",
+    tag = "configs",
+    params(WriteParams),
+    request_body = inline(AlterConfigsRequest),
+    responses(
+        (
+            status = 200,
+            description = "The first config. A majority has all changes on disk.",
+            body = ConfigEnvelope
+        ),
+        AlterRefusals,
+    )
+))]
+pub(super) async fn alter<E: Env>(
+    State(service): State<Service<E>>,
+    caller: Principal,
+    Write(request, options): Write<AlterConfigsRequest>,
+) -> Result<Response, Problem> {
+    if request.resource_type != ResourceType::Topic && !caller.role().meets(Need::Admin) {
+        return Err(caller.forbidden("change the configs of brokers; that needs the role admin"));
+    }
+    changed(&service.alter_configs(request, options).await?)
+}
+
+/// The topic or broker whose configs are described.
+#[derive(Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct DescribeQuery {
+    /// The type of the resource.
+    resource_type: ResourceType,
+    /// A topic's name or a broker's id. For brokers, an empty or omitted name selects the defaults
+    /// for all brokers.
+    #[serde(default)]
+    resource_name: String,
+}
+
+/// The configs of a topic or broker.
+#[derive(Serialize, ToSchema)]
+#[schema(examples(json!({
+    "offset": 1_766_016_000.25,
+    "configs": [{
+        "name": "retention.ms",
+        "value": "604800000",
+        "source": "BUILT_IN",
+        "type": "LONG",
+        "default": "604800000",
+        "isSensitive": false,
+        "documentation": "How long a record is kept, in milliseconds."
+    }]
+})))]
+pub(super) struct Configs<'a> {
+    /// The cluster time of the answer.
+    offset: Timestamp,
+    /// Every config that the resource can have, sorted by name.
+    #[schema(value_type = Vec<ConfigDescription>)]
+    configs: Vec<Described<'a>>,
+}
+
+#[derive(Serialize)]
+struct Described<'a> {
+    #[serde(flatten)]
+    released: ConfigDescription<'a>,
+    #[serde(flatten)]
+    later: OfConfig,
+}
+
+/// Describe the configs of a topic or broker
+///
+/// The answer lists every config that applies to the resource, with its effective value and the
+/// source of that value. With `fileMayOverride`, the value is only a default.
+#[cfg_attr(test, utoipa::path(
+    get,
+    path = "/describe_configs",
+    operation_id = "describeConfigs",
+    tag = "configs",
+    params(DescribeQuery, Consistency),
+    responses((status = 200, description = "The configs.", body = Configs), DescribeRefusals)
+))]
+pub(super) async fn describe<E: Env>(
+    State(service): State<Service<E>>,
+    Query(DescribeQuery { resource_type, resource_name }, query, _): Query<
+        DescribeQuery,
+        Consistency,
+    >,
+) -> Result<Response, Problem> {
+    let resource = config_resource(resource_type, resource_name).map_err(problem_of)?;
+    let image = query.read_with_time(&service).await?;
+    let configs = image.state.describe_configs(&resource);
+    let code = match resource_type {
+        ResourceType::Topic => RejectionCode::UnknownTopic,
+        ResourceType::Broker => RejectionCode::UnknownBroker,
+    };
+    let configs =
+        configs.ok_or_else(|| Problem::new(code_of(code), format!("there is no {resource}")))?;
+    let answer = || {
+        let complete = |released| Described {
+            later: OfConfig::of(&image.state, &resource, &released),
+            released,
+        };
+        let configs = configs.map(complete).collect();
+        Json(Configs { offset: image.state.last_stamp(), configs }).into_response()
+    };
+    Ok(service.queue().run(answer).await)
+}

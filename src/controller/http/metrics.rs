@@ -1,0 +1,54 @@
+//! `/metrics`. [`Service`](crate::service::Service) adds the metrics of the metadata.
+
+use axum::extract::State;
+use axum::response::Response;
+use yakt_cluster::env::Env;
+use yakt_cluster::http::Code;
+use yakt_cluster::http::description::refusals;
+
+use crate::service::Node;
+
+refusals! {
+    AnyPath: [Code::METHOD_NOT_ALLOWED];
+}
+
+/// Read the node's metrics
+///
+/// In the text format of Prometheus, version 0.0.4.
+#[cfg_attr(test, utoipa::path(
+    get,
+    path = "/metrics",
+    operation_id = "metrics",
+    tag = "node",
+    responses((status = 200, description = "The metrics.", body = String), AnyPath)
+))]
+pub(super) async fn metrics<E: Env>(node: State<Node<E>>) -> Response {
+    yakt_cluster::http::metrics(node).await
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::service::Service;
+
+    #[tokio::test]
+    async fn every_released_metric_is_there_from_the_start() {
+        let node = crate::http::tests::idle_node();
+        drop(Service::new(node.clone()));
+        let text = node.scrape(Duration::ZERO).await.to_string();
+        let released = "raft_term raft_leader raft_is_leader raft_committed_index raft_applied_index \
+            raft_last_log_index raft_snapshot_index raft_purged_index raft_voters raft_peer_reachable \
+            cluster_time_seconds cluster_time_ahead_seconds brokers topics partitions producers \
+            unclean_elections_total preferred_elections_total ready log_syncs_total \
+            log_written_bytes_total raft_sent_frames_total raft_sent_bytes_total state_bytes quota_bytes";
+        for name in released.split(' ') {
+            let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
+            assert!(text.contains(&format!("# TYPE yakt_{name} {kind}\n")), "{name}: {text}");
+        }
+        for line in ["yakt_brokers{status=\"ALIVE\"} 0", "yakt_log_syncs_total 0", "yakt_topics 0"]
+        {
+            assert!(text.lines().any(|other| other == line), "{line}: {text}");
+        }
+    }
+}

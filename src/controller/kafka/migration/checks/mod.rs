@@ -1,0 +1,181 @@
+//! The leader's checks before a step of the operator, and its report.
+//!
+//! A check sends Kafka only reads. It guards the service and the security of the cluster. The log
+//! does not depend on it: the election of a takeover proves that no record is lost.
+//!
+//! | file | job |
+//! |---|---|
+//! | `takeover`, `handback`, `rivals`, `signposts`, `stopped` | the checks of each step |
+//! | `inquiry` | reads the settings of Kafka's processes, and adopts them |
+//! | `profile` | compares them with the options of a node |
+//! | `findings` | collects the obstacles |
+
+use std::convert::Infallible;
+use std::mem::discriminant;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join;
+use yakt_base::codec::encode_versioned;
+use yakt_cluster::env::{Env, rt};
+use yakt_cluster::node::ServiceFuture;
+use yakt_metadata::{KafkaMode, Phase, State, Switch};
+
+use self::findings::{Culprit, Findings};
+use crate::kafka::archive::PROFILE_REQUEST;
+use crate::kafka::front::Front;
+use crate::service::preflight::{
+    Details, MigrationRequest, Preflight, Report, Verdict, WARNING_MARK,
+};
+
+mod findings;
+mod handback;
+mod inquiry;
+mod profile;
+mod rivals;
+mod signposts;
+mod stopped;
+mod takeover;
+
+/// Pause between two looks at a node that starts.
+const START_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Shortest time between the starts of two checks. Each connects to every controller and node, and a
+/// follower that does not hear its leader repeats its question 50 times a second.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Delay before a new leader postpones its verdict, because a client asks again immediately.
+const LATER_PAUSE: Duration = Duration::from_millis(250);
+
+impl<E: Env> Front<E> {
+    /// Answers the questions of the service and of other nodes from now on.
+    pub(in crate::kafka) async fn serve_checks(self: &Arc<Self>) -> Infallible {
+        self.service.consult(Arc::<Self>::downgrade(self));
+        // The profile depends on the addresses that the node has bound.
+        while !self.service.node().is_ready() {
+            rt::sleep::<E>(START_INTERVAL).await;
+        }
+        self.archive.publish(PROFILE_REQUEST, encode_versioned(&self.profile()).into());
+        Box::pin(self.keep_inquiring()).await
+    }
+
+    /// The wait before the next check may begin. `None` if too many are waiting.
+    fn book_check(&self) -> Option<Duration> {
+        let (mut inquiry, now) = (self.inquiry.lock(), rt::now::<E>());
+        let start = inquiry.next_check.map_or(now, |next| next.max(now));
+        (start - now <= LATER_PAUSE).then(|| {
+            inquiry.next_check = Some(start + CHECK_INTERVAL);
+            start - now
+        })
+    }
+
+    async fn check(
+        &self,
+        state: &State,
+        kafka: &KafkaMode,
+        request: MigrationRequest,
+        found: &mut Findings,
+    ) -> Switch {
+        match request {
+            MigrationRequest::TakeOver if state.phase() == Phase::Leading => {
+                self.check_unrivalled(kafka, found).await;
+                Switch::Confirm
+            }
+            MigrationRequest::TakeOver => {
+                self.check_takeover(state, kafka, found).await;
+                Switch::Stand
+            }
+            MigrationRequest::HandBack(ids) => {
+                let (voters, ()) = join(
+                    self.check_handback(state, kafka, &ids, found),
+                    self.inquire_brokers(state),
+                )
+                .await;
+                found.warnings.extend(self.dangers_under_kafka(state, &voters));
+                found.warnings.extend(self.danger_of_stopped_voters(state));
+                // A trial with `--stopped` gets only this refusal, and the operator decides by it.
+                if !self.possibly_deaf(state, |_| true).is_empty() {
+                    for text in found.warnings.clone() {
+                        found.passing(Culprit::Cluster, format!("{WARNING_MARK}{text}"));
+                    }
+                }
+                Switch::Yield { voters, node: self.own.node }
+            }
+            MigrationRequest::Thaw => {
+                self.check_unrivalled(kafka, found).await;
+                Switch::Thaw
+            }
+            MigrationRequest::Retire(ids) => {
+                self.check_retirement(state, &ids, found).await;
+                Switch::Forget(ids)
+            }
+            MigrationRequest::ConfirmStopped(ids) => {
+                self.check_stopped(state, kafka, &ids, found).await;
+                Switch::ConfirmStopped(ids)
+            }
+        }
+    }
+}
+
+impl<E: Env> Preflight for Front<E> {
+    fn report(&self, state: &State) -> Report {
+        let (age, running, needs) = (self.age(), self.running_signposts(), self.needs(state));
+        let under_kafka =
+            state.kafka().filter(|_| state.phase() == Phase::Shadow && inquiry::has_led(state));
+        let (dead, stranded) = {
+            let sight = self.sight.lock();
+            (sight.seals.dead.clone(), sight.stranded.clone())
+        };
+        let details = Details {
+            idle: self.idle_signposts(state),
+            dead,
+            unproven: self.overdue_proofs(state),
+            stranded,
+            wrong_addresses: self.wrong_addresses(),
+            bad_settings: self.bad_settings(),
+            warnings: under_kafka
+                .map(|it| self.dangers_under_kafka(state, &it.succession.voters))
+                .unwrap_or_default(),
+        };
+        let sight = self.sight.lock();
+        Report {
+            turn: state.kafka().map_or(0, |it| it.succession.turn),
+            age,
+            lag: sight.high_watermark.map(|it| it.saturating_sub(state.kafka_position().end)),
+            behind: sight.caught_up.map(|at| rt::now::<E>() - at),
+            // The work notices the end of its turn a moment later.
+            trouble: sight.trouble.clone().filter(|_| {
+                sight.phase.as_ref().map(discriminant) == Some(discriminant(&state.phase()))
+            }),
+            running,
+            needs,
+            details,
+        }
+    }
+
+    fn examine(&self, turn: u64, request: MigrationRequest) -> ServiceFuture<'_, Verdict> {
+        Box::pin(async move {
+            let wait = self.book_check();
+            rt::sleep::<E>(wait.unwrap_or(LATER_PAUSE)).await;
+            if wait.is_none() {
+                return Verdict::Later;
+            }
+            let is_in_turn =
+                |state: &State| state.kafka().is_some_and(|it| it.succession.turn == turn);
+            let current = || self.service.node().image().filter(|it| is_in_turn(&it.state));
+            let (has_settled, mut found) = (self.has_settled(), Findings::default());
+            let Some(view) = current() else { return Verdict::Later };
+            let Some(kafka) = view.state.kafka() else { return Verdict::Later };
+            let step = self.check(&view.state, kafka, request, &mut found).await;
+            let obstacles = found.lines();
+            if obstacles.is_empty() {
+                return Verdict::Warn(step, found.warnings);
+            }
+            if (found.are_lasting || has_settled) && current().is_some() {
+                return Verdict::Obstacles(obstacles);
+            }
+            rt::sleep::<E>(LATER_PAUSE).await;
+            Verdict::Later
+        })
+    }
+}

@@ -1,0 +1,232 @@
+//! Follows Kafka's leader as an observer, and stores the committed records. It sends only reads.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use yakt_cluster::env::{Env, rt};
+use yakt_cluster::http::sharing::aside;
+use yakt_metadata::{BrokerId, Position, Switch};
+
+use super::calls::{ANONYMOUS, Peer};
+use super::parse::Parser;
+use super::pending::{Pending, SnapshotReader};
+use super::turn::{Halt, Packer, Turn};
+use crate::kafka::number::{checked, int, long};
+use crate::kafka::protocol::METADATA_TOPIC;
+use crate::kafka::protocol::quorum::{
+    FetchSnapshotRequest, FetchedPartition, SnapshotId, SnapshotPartition, SnapshotTopic,
+};
+
+/// The time for which a fetch waits for records.
+const IDLE_WAIT_MS: i32 = 500;
+
+/// The same while records are uncommitted. Kafka 3.9 ends no wait for a new high watermark.
+const COMMIT_WAIT_MS: i32 = 10;
+
+/// The size of a snapshot's chunk. Kafka's batches have up to 8 MiB.
+const CHUNK_BYTES: i32 = 4 << 20;
+
+/// The node's thread reads answers up to this size.
+const BRIEF_BYTES: usize = 16 << 10;
+
+/// The node's thread packs up to this many records.
+const BRIEF_RECORDS: usize = 256;
+
+/// Pause between two looks for a snapshot beyond a record that YAKt cannot hold.
+const DETOUR_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A connection to Kafka's leader of one epoch. It must be dropped after an error.
+pub(super) struct Follower<'a, E: Env> {
+    turn: &'a Turn<'a, E>,
+    peer: Peer<'a, E>,
+    /// The id in the fetches.
+    reader: i32,
+    pub(super) leader: (BrokerId, i32),
+    pub(super) pending: Pending,
+    high_watermark: Option<u64>,
+}
+
+/// The result of one fetch.
+#[derive(PartialEq, Eq)]
+pub(super) enum Fetched {
+    /// The leader has no further record.
+    Nothing,
+    /// The pending records have changed.
+    Records,
+    Snapshot(Position),
+}
+
+fn offered(answer: &FetchedPartition) -> Option<Position> {
+    Some(Position {
+        epoch: answer.snapshot.epoch,
+        end: answer.snapshot.end_offset.try_into().ok()?,
+    })
+}
+
+impl<'a, E: Env> Follower<'a, E> {
+    /// Finds the leader, and stores it, so that every node can name it to brokers.
+    pub(super) async fn meet(turn: &'a Turn<'a, E>) -> Result<Self, Halt> {
+        let front = turn.front;
+        let mut peer = front.find_old_leader().await?;
+        let (quorum, voters) = peer.describe().await?;
+        let cluster_id = match front.known_cluster_id() {
+            Some(id) => id,
+            None => peer.cluster_id().await?,
+        };
+        let leader = (peer.only(checked(quorum.leader_id).into_iter())?, quorum.leader_epoch);
+        if leader.1 < turn.position().epoch {
+            return Err(format!(
+                "{} leads in epoch {}, but the shadow has later records",
+                peer.addr, leader.1
+            )
+            .into());
+        }
+        // A static quorum would count a fetch under a voter's id as that voter's copy.
+        let is_taken = voters.iter().any(|voter| voter.id == front.own.id);
+        let reader = if is_taken { ANONYMOUS } else { int(front.own.id) };
+        let is_known = front.service.node().image().is_some_and(|view| {
+            let own = view.state.kafka().map(|kafka| &kafka.succession);
+            own.is_some_and(|it| {
+                it.leader == Some(leader) && (it.is_dynamic || it.voters == voters)
+            })
+        });
+        if !is_known {
+            turn.take(Switch::Meet { cluster_id, voters, leader }).await?;
+        }
+        let pending = Pending::new(Parser::new(&front.options), turn.position());
+        Ok(Self { turn, peer, reader, leader, pending, high_watermark: None })
+    }
+
+    /// Copies the log for as long as this controller leads.
+    pub(super) async fn follow(mut self) -> Result<Infallible, Halt> {
+        loop {
+            let is_idle = self.pending.start() == self.pending.end();
+            match self.advance(if is_idle { IDLE_WAIT_MS } else { COMMIT_WAIT_MS }).await {
+                Ok(_) => {}
+                Err(unfit @ Halt::Unfit(_)) => self.detour(unfit).await?,
+                Err(passing) => return Err(passing),
+            }
+        }
+    }
+
+    /// Fetches once, and stores the committed records. Returns whether the shadow has all of them.
+    pub(super) async fn advance(&mut self, wait_ms: i32) -> Result<bool, Halt> {
+        let fetched = self.fetch(wait_ms).await;
+        let (asked, from) = (rt::now::<E>(), self.pending.start());
+        // The batches before a bad record are stored too.
+        let records = self.pending.take(self.high_watermark.unwrap_or(0));
+        if !records.is_empty() {
+            let packer = Packer::new::<E>();
+            let packer =
+                aside(records.len() > BRIEF_RECORDS, async { packer.with(records) }).await?;
+            self.turn
+                .deliver(packer, |parcel| Switch::Inherit { from, snapshot: None, parcel })
+                .await?;
+        }
+        if let Fetched::Snapshot(end) = fetched? {
+            self.load(end).await?;
+        }
+        let is_current = self.high_watermark.is_some_and(|it| it <= self.pending.end().end);
+        let mut sight = self.turn.front.sight.lock();
+        (sight.trouble, sight.caught_up) = (None, is_current.then_some(asked).or(sight.caught_up));
+        Ok(is_current)
+    }
+
+    /// Fetches once, and stores nothing.
+    pub(super) async fn fetch(&mut self, wait_ms: i32) -> Result<Fetched, Halt> {
+        let (start, end) = (self.pending.start(), self.pending.end());
+        let answer = self.ask(self.reader, end, wait_ms).await?;
+        if let Some(snapshot) = offered(&answer).filter(|it| it.end > start.end) {
+            // The high watermark says nothing about records that the leader has not compared.
+            self.begin_again();
+            return Ok(Fetched::Snapshot(snapshot));
+        }
+        // Pending records end with their leader's epoch, so only stored ones can differ.
+        if answer.diverging.epoch >= 0 || offered(&answer).is_some() {
+            self.begin_again();
+            return Err(format!("{} lacks records that the shadow has; if Kafka's metadata was replaced, start a new \
+                 shadow", self.peer.addr).into());
+        }
+        let bytes = answer.records.unwrap_or_default();
+        aside(bytes.len() > BRIEF_BYTES, async { self.pending.extend(bytes) })
+            .await
+            .map_err(Halt::Unfit)?;
+        Ok(if self.pending.end() == end { Fetched::Nothing } else { Fetched::Records })
+    }
+
+    async fn ask(
+        &mut self,
+        reader: i32,
+        from: Position,
+        wait_ms: i32,
+    ) -> Result<FetchedPartition, String> {
+        let (answer, _) = self.peer.fetch(reader, self.leader.1, from, wait_ms).await?;
+        self.peer.check(answer.error)?;
+        self.high_watermark = answer.high_watermark.try_into().ok();
+        if self.high_watermark.is_some() {
+            self.turn.front.sight.lock().high_watermark = self.high_watermark;
+        }
+        Ok(answer)
+    }
+
+    fn begin_again(&mut self) {
+        self.pending = Pending::new(Parser::new(&self.turn.front.options), self.turn.position());
+    }
+
+    /// Replaces the state by a snapshot, in one step.
+    async fn load(&mut self, end: Position) -> Result<(), Halt> {
+        let mut reader = SnapshotReader::new(Parser::new(&self.turn.front.options));
+        let (mut packer, from) = (Packer::new::<E>(), self.turn.position());
+        let snapshot = SnapshotId { end_offset: long(end.end), epoch: end.epoch };
+        let mut asked =
+            SnapshotPartition { leader_epoch: self.leader.1, snapshot, ..Default::default() };
+        loop {
+            let request = FetchSnapshotRequest {
+                cluster_id: self.turn.front.known_cluster_id(),
+                replica_id: self.reader,
+                max_bytes: CHUNK_BYTES,
+                topics: vec![SnapshotTopic {
+                    name: METADATA_TOPIC.to_owned(),
+                    partitions: vec![asked.clone()],
+                }],
+            };
+            let response = self.peer.call(&request, 1).await?;
+            self.peer.check(response.error)?;
+            let chunk = self.peer.only(response.topics.into_iter().flat_map(|it| it.partitions))?;
+            self.peer.check(chunk.error)?;
+            let length = chunk.bytes.len();
+            asked.position += long(length as u64);
+            let reading = async { reader.feed(chunk.bytes, |record| packer.push(record)) };
+            aside(length > BRIEF_BYTES, reading).await.map_err(Halt::Unfit)?;
+            self.turn.send(&mut packer).await?;
+            if length == 0 || asked.position >= chunk.size {
+                break;
+            }
+        }
+        reader.finish().map_err(Halt::Unfit)?;
+        self.turn
+            .deliver(packer, |parcel| Switch::Inherit { from, snapshot: Some(end), parcel })
+            .await?;
+        tracing::info!(offset = end.end, "loaded a snapshot of Kafka's metadata");
+        self.begin_again();
+        Ok(())
+    }
+
+    /// Waits for a later snapshot that YAKt can hold. A reader at offset 0 is offered the newest.
+    async fn detour(&mut self, mut unfit: Halt) -> Result<(), Halt> {
+        let mut tried = self.turn.position();
+        loop {
+            self.turn.report(&format!(
+                "{unfit}. Upgrade YAKt, or remove this from Kafka; the shadow then continues at \
+                 Kafka's next snapshot"
+            ));
+            rt::sleep::<E>(DETOUR_INTERVAL).await;
+            let answer = self.ask(ANONYMOUS, Position::default(), 0).await?;
+            let Some(end) = offered(&answer).filter(|end| *end > tried) else { continue };
+            match self.load(end).await {
+                Err(again @ Halt::Unfit(_)) => (unfit, tried) = (again, end),
+                other => return other,
+            }
+        }
+    }
+}

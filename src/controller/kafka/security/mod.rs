@@ -1,0 +1,13 @@
+//! The security of the listener, and of its calls to Kafka's controllers.
+//!
+//! | file | job |
+//! |---|---|
+//! | `names`, `settings` | the options |
+//! | `scram` | the messages of SCRAM |
+
+mod names;
+pub(super) mod scram;
+mod settings;
+
+pub use self::names::{ClientAuth, SaslMechanism, SecurityProtocol};
+pub use self::settings::{BrokerAccess, ListenerSecurity, SaslLogin};

@@ -1,0 +1,178 @@
+//! The operations on brokers.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join;
+use yakt_base::machine::Timestamp;
+use yakt_cluster::env::{Env, rt};
+use yakt_cluster::node::{Consistency, REQUEST_DEADLINE, ReadError};
+use yakt_metadata::{
+    BrokerId, BrokerRef, BrokerStatus, Change, FEATURES, FeatureName, FeatureRange, Record,
+    RegisterBroker, Session, UnregisterBroker, UpdateBroker,
+};
+
+use super::deadline::Deadline;
+use super::{Service, ServiceError, WriteOptions};
+use crate::api::{HeartbeatAnswer, HeartbeatRequest, RegisterBrokerRequest, UpdateBrokerRequest};
+use crate::leader;
+
+/// How long a request for stale data waits for the leader's answer.
+const STALE_LIMIT: Duration = Duration::from_millis(300);
+
+/// The work of a broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct BrokerLoad {
+    /// The broker.
+    pub broker_id: BrokerId,
+    /// The number of partitions that it leads.
+    pub leads: usize,
+    /// The number of partitions whose ISR contains it.
+    pub in_sync: usize,
+    /// The time since its last heartbeat: see [`leader::silences`].
+    pub silence: Option<Duration>,
+    /// Whether an operator has cordoned it.
+    pub is_cordoned: bool,
+}
+
+impl<E: Env> Service<E> {
+    /// Registers a broker. With a session, it replaces an earlier incarnation whose session is over.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub(crate) async fn register_broker(
+        &self,
+        request: RegisterBrokerRequest,
+        options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        let deadline = Deadline::from_now();
+        let chosen = request.uuid.filter(|_| request.session_timeout_ms.is_some());
+        let uuid = chosen.unwrap_or_else(rt::random_uuid::<E>);
+        let session = match request.session_timeout_ms {
+            None => None,
+            Some(timeout) => Some(Session {
+                timeout,
+                listeners: request.listeners.unwrap_or_default(),
+                log_dirs: request.log_dirs.unwrap_or_else(|| vec![Session::default_log_dir(uuid)]),
+                features: request.features.unwrap_or_else(all_features),
+                replaces: leader::expired_session(self.node(), request.broker_id, deadline.left())
+                    .await?,
+            }),
+        };
+        let change = Change::RegisterBroker(RegisterBroker {
+            uuid,
+            broker_id: request.broker_id,
+            host: request.broker_host,
+            port: request.broker_port,
+            security_protocol: request.security_protocol.unwrap_or_default(),
+            rack_id: request.rack_id.unwrap_or_default(),
+            session,
+        });
+        self.write_by(&deadline, change, options).await
+    }
+
+    /// Changes a broker, and raises its epoch.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub(crate) async fn update_broker(
+        &self,
+        request: UpdateBrokerRequest,
+        options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        let broker = request.broker_id.or(request.uuid.map(BrokerRef::Uuid)).ok_or_else(|| {
+            let reason = "brokerId: the field is missing; name the broker by brokerId, or by a UUID in internalUUID";
+            ServiceError::Invalid(reason.to_owned())
+        })?;
+        let change = Change::UpdateBroker(UpdateBroker {
+            broker,
+            host: request.broker_host,
+            port: request.broker_port,
+            security_protocol: request.security_protocol,
+            status: request.broker_status,
+            epoch: request.epoch,
+        });
+        self.write(change, options).await
+    }
+
+    /// Closes a broker for good.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub(crate) async fn unregister_broker(
+        &self,
+        broker: BrokerRef,
+        options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        self.write(Change::UnregisterBroker(UnregisterBroker { broker, epoch: None }), options)
+            .await
+    }
+
+    /// Renews a broker's session. With `validate_only`, it only reports the session's state. A
+    /// heartbeat needs no idempotency key.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub(crate) async fn heartbeat(
+        &self,
+        request: HeartbeatRequest,
+        options: WriteOptions,
+    ) -> Result<HeartbeatAnswer, ServiceError> {
+        if !options.validate_only {
+            return Ok(leader::heartbeat(self.node(), request, REQUEST_DEADLINE).await?);
+        }
+        let state = &self.read(Consistency::Linearizable).await?.state;
+        leader::check_http_heartbeat(state)?;
+        state.preview(state.last_stamp(), &Change::FenceBroker(request.session()))?;
+        let broker = state.broker(&request.broker_id.into());
+        Ok(HeartbeatAnswer {
+            is_caught_up: request.metadata_offset.is_none_or(|next| next > request.broker_epoch),
+            is_fenced: broker.is_none_or(|it| it.fields.broker_status == BrokerStatus::Fenced),
+            should_shut_down: false,
+        })
+    }
+
+    /// The cluster time, and the work of each broker that is not closed. A stale answer has no
+    /// silences if no leader can be reached.
+    ///
+    /// # Errors
+    ///
+    /// See [`ReadError`].
+    pub(crate) async fn describe_brokers(
+        &self,
+        consistency: Consistency,
+    ) -> Result<(Timestamp, Vec<BrokerLoad>), ReadError> {
+        let is_stale = consistency == Consistency::Stale;
+        let silences =
+            leader::silences(self.node(), if is_stale { STALE_LIMIT } else { REQUEST_DEADLINE });
+        let (silences, view) = join(silences, self.read_with_time(consistency)).await;
+        let silences = if is_stale { silences.unwrap_or_default() } else { silences? };
+        let state = &view?.state;
+        // Otherwise the heartbeats go to Kafka's controllers.
+        let silences = if state.check_control().is_ok() { silences } else { BTreeMap::new() };
+        let loads = state.brokers().map(|broker| {
+            let broker_id = broker.fields.broker_id;
+            BrokerLoad {
+                broker_id,
+                leads: state.partitions_led_by(broker_id),
+                in_sync: state.partitions_in_sync_on(broker_id),
+                is_cordoned: state.has_cordon(broker_id),
+                silence: broker.fields.session_timeout_ms.and(silences.get(&broker_id).copied()),
+            }
+        });
+        Ok((state.last_stamp(), loads.collect()))
+    }
+}
+
+/// Every level of every feature.
+fn all_features() -> BTreeMap<FeatureName, FeatureRange> {
+    let features = FEATURES.iter().filter_map(|feature| {
+        let range = FeatureRange::new(feature.level_min, feature.level_max).ok()?;
+        Some((feature.name.parse().ok()?, range))
+    });
+    features.collect()
+}

@@ -1,0 +1,154 @@
+//! The states and changes that would stop a Kafka broker, name a leader that no client can reach, or
+//! misdirect a producer.
+//!
+//! Kafka mode starts only in a state without them. From then on, it refuses the changes that would
+//! bring them back.
+
+use crate::config::{Proposed, check_readable, config_definition, plain_value};
+use crate::decide::Decider;
+use crate::migrate::rules::Rule;
+use crate::state::State;
+use crate::{
+    BrokerRef, BrokerStatus, Change, ConfigRecord, ConfigResource, CreatePartition, LeaderChoice,
+    METADATA_VERSION, PartitionId, Rejection, RejectionCode, TopicRecord, UpdateBroker, level,
+};
+
+/// The name under which brokers fetch the metadata.
+const METADATA_TOPIC: &str = "__cluster_metadata";
+
+/// The level of `metadata.version` of Kafka 4.0.
+const METADATA_LEVEL_MIN: u16 = 25;
+
+const ONLY_BROKERS: &str = "only the broker itself may send this, through Kafka's protocol";
+
+impl State {
+    /// Whether the cluster has never had a broker, and has no topic.
+    pub fn is_unused(&self) -> bool {
+        self.brokers.by_id().is_empty() && self.topics.len() == 0
+    }
+
+    /// The reasons why Kafka mode cannot be turned on, each with its repair. There are none while
+    /// the mode is on.
+    pub fn kafka_obstacles(&self) -> impl Iterator<Item = String> {
+        self.kafka.is_none().then(|| self.kafka_findings().flatten()).into_iter().flatten()
+    }
+
+    /// One item for each examined object: its obstacle, if it has one.
+    pub(crate) fn kafka_findings(&self) -> impl Iterator<Item = Option<String>> + Send + use<> {
+        let level = self.feature_level(METADATA_VERSION);
+        let min =
+            if self.rules.has(Rule::KafkaLevels) { level::OLDEST } else { METADATA_LEVEL_MIN };
+        let level = (level < min).then(|| {
+            format!(
+                "{METADATA_VERSION} is at level {level}; run `yakt features set {METADATA_VERSION} \
+                 {METADATA_LEVEL_MIN}`"
+            )
+        });
+        let brokers = self.brokers().map(|broker| {
+            let id = broker.fields.broker_id;
+            format!(
+                "broker {id} is not a Kafka broker; run `yakt brokers remove {id}`. A Kafka \
+                 broker with this id then takes over its replicas"
+            )
+        });
+        let first: Vec<_> = level.into_iter().chain(brokers).map(Some).collect();
+        let state = self.clone();
+        let topics = self.topics.by_uuid().clone().into_iter().map(move |(_, number)| {
+            let topic = &state.topics[number];
+            let (name, fault) = (&topic.fields.name, state.fault_of_topic(&topic.fields)?);
+            Some(format!("topic {name} {fault}, or run `yakt topics delete {name}`"))
+        });
+        let state = self.clone();
+        let configs = self.configs.shared().map(move |config| {
+            let ConfigRecord { resource, name, .. } = &config.fields;
+            let fault = state.check_stored(&config.fields).err()?;
+            Some(format!("config {name} of {resource}: {fault}; change it with `yakt configs`"))
+        });
+        first.into_iter().chain(topics).chain(configs)
+    }
+
+    /// The first fault of a topic, and its repair.
+    fn fault_of_topic(&self, topic: &TopicRecord) -> Option<String> {
+        if topic.name.as_str() == METADATA_TOPIC {
+            return Some("has a reserved name; move its users to another topic".to_owned());
+        }
+        let number = self.topics.number(&topic.uuid)?;
+        let mut count = 0;
+        for (id, slot) in self.partitions.of_topic(number, PartitionId::MIN) {
+            if id.get() != count {
+                return Some(format!("has partition {id}, but not {count}; create that one"));
+            }
+            if self.partitions.row(slot).lists().isr.is_empty() {
+                return Some(format!(
+                    "has no replica in sync in partition {id}; give it an active replica and hold \
+                     an unclean election"
+                ));
+            }
+            count += 1;
+        }
+        (count == 0).then(|| "has no partition; add one".to_owned())
+    }
+
+    /// Applies today's checks to a value that version 1 may have stored.
+    fn check_stored(&self, config: &ConfigRecord) -> Result<(), String> {
+        let ConfigRecord { resource, name, value } = config;
+        check_readable(name, value.as_ref())?;
+        let definition = config_definition(resource.resource_type(), name.as_str());
+        let (Some(definition), Some(text)) = (definition, value) else { return Ok(()) };
+        plain_value(definition, text.as_str()).map_err(|legal| format!("it must be {legal}"))?;
+        // A broker checks its own configs, and ignores a contradiction.
+        if !matches!(resource, ConfigResource::Topic(_)) {
+            return Ok(());
+        }
+        let mut proposed = Proposed::new(self, resource);
+        proposed.change(definition.name, value.clone());
+        proposed.check()
+    }
+}
+
+impl Decider<'_> {
+    /// Refuses a change that did not come through Kafka's protocol, if it would do harm.
+    pub(in crate::decide) fn check_harmless(&self, change: &Change) -> Result<(), Rejection> {
+        let harm = match change {
+            Change::RegisterBroker(_) | Change::AlterPartition(_) => Some(ONLY_BROKERS),
+            Change::UnregisterBroker(change) => self.harm_of_closing(&change.broker),
+            Change::UpdateBroker(UpdateBroker { broker, status, .. }) => match status {
+                Some(BrokerStatus::Closed) => self.harm_of_closing(broker),
+                _ => Some("a broker reports its own address and status; change or stop the broker"),
+            },
+            Change::CreateTopic(topic) if topic.name.as_str() == METADATA_TOPIC => {
+                Some("this name is reserved for the metadata itself")
+            }
+            Change::CreateTopic(topic) if topic.layout.is_none() => {
+                Some("a topic needs partitions; send `partitions` or `assignments`")
+            }
+            Change::CreatePartition(partition) => self.harm_of_partition(partition),
+            _ => None,
+        };
+        harm.map_or(Ok(()), |harm| {
+            let message = format!("the cluster serves Kafka's brokers: {harm}");
+            Err(Rejection::new(RejectionCode::HarmsKafka, message))
+        })
+    }
+
+    /// A broker from before a restore is never fenced for its silence, so it may be closed.
+    fn harm_of_closing(&self, broker: &BrokerRef) -> Option<&'static str> {
+        let broker = &self.live_broker(broker).ok()?.fields;
+        let may_run = broker.broker_status != BrokerStatus::Fenced
+            && !self.state.kafka()?.is_lost(broker.broker_epoch);
+        may_run.then_some("this broker is running; stop it first")
+    }
+
+    fn harm_of_partition(&self, change: &CreatePartition) -> Option<&'static str> {
+        let topic = self.state.topics.number(&change.topic)?;
+        let before = change.partition_id.get().checked_sub(1);
+        let before = before.and_then(|id| PartitionId::try_from(id).ok());
+        if before.is_some_and(|id| self.state.partitions.slot(topic, id).is_none()) {
+            return Some("producers expect partitions without gaps; use the next free partitionId");
+        }
+        let is_servable = !change.replicas.is_empty()
+            && change.isr.as_ref().is_none_or(|isr| !isr.is_empty())
+            && change.leader != LeaderChoice::Nobody;
+        (!is_servable).then_some("a partition needs replicas, an ISR and a leader")
+    }
+}

@@ -1,0 +1,59 @@
+//! The placement by the proposer of a command.
+
+use yakt_base::codec::encode_versioned;
+use yakt_base::machine::COMMAND_BYTES_MAX;
+
+use super::decide_plain;
+use super::step::Step;
+use crate::{BrokerId, BrokerRef, Change, CreatePartitions, CreateTopic, Layout, State};
+
+/// Largest size of a command with the proposer's placement. The rest is room for its envelope.
+const PLACED_BYTES_MAX: usize = COMMAND_BYTES_MAX - (4 << 10);
+
+/// Largest total [cost](super::placement::Placement::cost) that the proposer takes on, because it
+/// cannot pause. This admits 10,000 partitions with three replicas on 500 brokers.
+const PLACED_COST_MAX: usize = 20_000;
+
+impl State {
+    /// `change` with explicit assignments in place of its counts. `seed` is a random number, which
+    /// decides between equally good brokers.
+    ///
+    /// Returns `None` in these cases, and the caller then proposes `change` itself:
+    ///
+    /// - `change` leaves no choice of brokers to the cluster, or this state refuses it.
+    /// - The assignments do not fit into a command, or take too long to compute without a pause.
+    pub fn placed(&self, change: &Change, seed: u64) -> Option<Change> {
+        let placed = match change {
+            Change::CreateTopic(topic) => {
+                let Some(Layout::Counts { partitions, replication_factor, .. }) = topic.layout
+                else {
+                    return None;
+                };
+                let with = |layout| {
+                    Change::CreateTopic(CreateTopic { layout: Some(layout), ..topic.clone() })
+                };
+                let seeded = with(Layout::Counts { partitions, replication_factor, seed });
+                with(Layout::Assignments(self.assignments(&seeded)?))
+            }
+            Change::CreatePartitions(CreatePartitions {
+                topic, count, assignments: None, ..
+            }) => {
+                let (topic, count) = (*topic, *count);
+                let with = |assignments| {
+                    Change::CreatePartitions(CreatePartitions { topic, count, assignments, seed })
+                };
+                with(Some(self.assignments(&with(None))?))
+            }
+            _ => return None,
+        };
+        (encode_versioned(&placed).len() <= PLACED_BYTES_MAX).then_some(placed)
+    }
+
+    /// The replicas that the machine would choose for the new partitions of `change`.
+    fn assignments(&self, change: &Change) -> Option<Vec<Vec<BrokerRef>>> {
+        let mut decision = decide_plain(self, self.last_change(), change).ok()?;
+        let Step::Create { placement, cost, .. } = decision.steps.pop_back()? else { return None };
+        let refs = |ids: Vec<BrokerId>| ids.into_iter().map(BrokerRef::Id).collect();
+        (placement.len() * cost <= PLACED_COST_MAX).then(|| placement.map(refs).collect())
+    }
+}

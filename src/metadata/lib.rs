@@ -1,0 +1,137 @@
+//! The metadata of a Kafka-like cluster: brokers, topics, partitions, configs, features and
+//! producers.
+//!
+//! This crate is a part of `yakt`, which exports its documented names.
+//!
+//! `State` is a [`Machine`](yakt_base::machine::Machine). Its commands and rules follow KRaft's
+//! controller. It does no I/O, reads no clock and generates no random number.
+//!
+//! # How a command changes the state
+//!
+//! ```text
+//! Command ──decide──▶ Reply, [Entry] ──replay──▶ State and its log
+//!             │ or
+//!             └─────▶ Rejection
+//! ```
+//!
+//! 1. `decide` compares the command with the state. The result is a `Rejection`, or a reply and
+//!    a list of entries. A bare `Change` has the effect of `Command::Plain`.
+//! 2. The state replays each entry. Every change of the state is described by an entry.
+//! 3. The inner types are private, and can grow. Callers get replies and entries as [`Record`]s.
+//!
+//! Records have consecutive offsets. Only a restore, a recovery and the start of `KafkaMode` leave
+//! a gap. The records of one command are a `Batch`.
+//!
+//! ```
+//! # use yakt_metadata::{Change, CreateTopic, State, Uuid};
+//! # use yakt_base::machine::{Machine, Timestamp};
+//! let mut state = State::new();
+//! let topic = CreateTopic::empty(Uuid::from_u128(1), "orders".parse()?);
+//! let answer = state.apply(Timestamp::from_micros(1), &Change::CreateTopic(topic));
+//!
+//! let batch = state.batches_from(Default::default()).and_then(|mut batches| batches.next());
+//! let records = batch.map(|batch| batch.into_records().collect());
+//! assert_eq!(records, answer.ok().map(|record| vec![record]));
+//! # Ok::<(), yakt_metadata::InvalidValue>(())
+//! ```
+//!
+//! # Modules
+//!
+//! Each module depends only on the modules below it in this table.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `redact` | the state, the commands and the history without secrets |
+//! | `machine` | the implementation of `Machine` |
+//! | `size` | the size of the state, for the quota |
+//! | `view` | snapshots, diffs, lists, and batches for watchers |
+//! | `decide` | the rules by which a command is accepted or refused |
+//! | `security` | the form and the meaning of ACLs, client quotas and SCRAM credentials |
+//! | `config`, `feature` | the tables of Kafka's configs and features, and the values in force |
+//! | `state` | the objects, their indexes, and the form of a snapshot |
+//! | `command`, `record`, `rejection` | the input and the outputs |
+//! | `random` | the pseudo-random numbers of a placement |
+//! | `value`, `limits` | checked values and their limits |
+//!
+//! `migrate` contains the earlier versions of the machine. Its parts belong to several layers.
+//!
+//! # Two views
+//!
+//! The *live image* contains all existing objects, except closed (unregistered or replaced)
+//! brokers. The *complete metadata* also contains the closed brokers and all changes of
+//! registrations. `snapshot_kind` decides which view a poller gets.
+
+#![allow(missing_docs, reason = "most public names are only for the other crates")]
+
+mod command;
+mod config;
+mod decide;
+mod feature;
+mod guard_rails;
+pub mod limits;
+mod machine;
+mod migrate;
+mod random;
+mod record;
+mod redact;
+mod rejection;
+pub mod security;
+mod size;
+mod state;
+#[cfg(test)]
+mod tests;
+mod value;
+mod view;
+
+pub use uuid::Uuid;
+
+pub use self::command::{
+    AllocateProducerIds, AlterConfigs, AlterPartition, BrokerChange, BrokerFile, Change,
+    ChosenLeader, ChosenLeaders, Claim, Command, ConfigChange, ConfigOperation, CreatePartition,
+    CreatePartitions, CreateTopic, DeleteTopic, DivergentFetch, ElectLeaders, Election,
+    ElectionCause, ElectionRule, Fact, Fallbacks, Finding, Harm, HealChange, HealSettings,
+    Incarnation, Inherited, IsrMember, JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace,
+    JobScope, KafkaResource, KafkaVoter, Layout, LeaderChoice, LogEnd, Original, Parcel,
+    PartitionChange, Piece, Position, ReassignPartition, RegisterBroker, RegisterProducer,
+    ReplicaDirectory, Revival, ScopedGoal, Session, Signed, Switch, TokenPeriod, UnregisterBroker,
+    UpdateBroker, UpdateFeature,
+};
+pub use self::config::{
+    ConfigDefinition, ConfigDescription, ConfigSource, ConfigType, check_metrics_request,
+    config_definition, config_definitions, is_secret, stored_number,
+};
+pub use self::feature::{ELR_VERSION, FEATURES, KRAFT_VERSION, METADATA_VERSION, level};
+pub use self::guard_rails::{GuardRails, GuardRailsChange, is_internal};
+pub use self::machine::Outcome;
+pub use self::record::{
+    Acl, ClientConfig, ClientResource, ConfigRecord, DelegationToken, FeatureLevelRecord, Fields,
+    KafkaController, PartitionRange, PartitionRecord, ProducerIdBlockRecord, ProducerIdsRecord,
+    QuotaEntity, Record, RegisterBrokerRecord, RegisteredController,
+    RegistrationChangeBrokerRecord, RemoveTopicRecord, ScramKeys, ScramMechanism, SecurityRecord,
+    Stamped, TopicRecord,
+};
+pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
+#[cfg(feature = "inspect")]
+pub use self::state::bookkeeping::{Bookkeeping, KeptHealing, KeptJob};
+pub use self::state::history::{Action, Kind};
+#[cfg(feature = "inspect")]
+pub use self::state::unrecorded::Unrecorded;
+pub use self::state::{
+    Divergence, Entry, Healing, JobState, KafkaMode, PartitionEntry, PartitionKey, Phase,
+    Restraint, Row, SealProof, Standing, State, StoredJob, Succession, TopicEntry, seal_end,
+};
+pub(crate) use self::state::{Flight, PartitionTroubles};
+pub use self::value::{
+    BrokerId, BrokerRef, BrokerStatus, ConfigName, ConfigResource, ConfigValue, Epoch, FeatureName,
+    FeatureRange, Host, InvalidValue, KafkaClusterId, LeaderEpoch, Listener, ListenerName,
+    PartitionEpoch, PartitionId, Port, ProducerId, RackId, RecordOffset, ResourceName,
+    ResourceType, SecurityProtocol, SessionTimeout, SnapshotKind, TopicName, TopicPattern, named,
+    snapshot_kind,
+};
+pub use self::view::history::{ChangedValue, HistoryEntry, HistoryPage, HistoryQuery};
+pub use self::view::{
+    Audience, Batch, Census, Changes, Deleted, DeletedBroker, DeletedPartition, DeletedTopic,
+    Deletions, Diff, EndangeredPartition, Forecast, Image, Mandate, PartitionHealth, Racks,
+    Records, StopEffect, Vacancy,
+};
+pub(crate) use yakt_base::machine::Timestamp;

@@ -1,0 +1,327 @@
+//! The state, the commands and the history without secrets, for a report.
+//!
+//! A secret gets the same stand-in everywhere, so the commands still apply to the state. The value
+//! of a config stays only if Kafka defines the config, and not as a password. The matches here name
+//! every variant, so a new command or record does not compile before it has its rule.
+
+use std::fmt::Debug;
+
+use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64;
+use yakt_base::access::Secret;
+use yakt_base::machine::Machine;
+use yakt_base::machine::command::{
+    Label, decode, decode_extension, encode_command, encode_extension,
+};
+use yakt_base::redact::{HIDDEN, Redaction, Redactor, without_credentials};
+
+use super::config::is_plain;
+use super::state::Concealer;
+use super::{
+    Change, ClientConfig, Command, ConfigChange, ConfigOperation, ConfigRecord, ConfigResource,
+    ConfigValue, DelegationToken, Fact, Fallbacks, HistoryPage, HistoryQuery, KafkaResource, Kind,
+    Piece, ResourceType, ScramKeys, SecurityRecord, Signed, State, Switch,
+};
+
+/// The configs of groups and of client metrics whose values are words, by the ends of their names.
+const CLIENT_WORDS: [&str; 4] = ["metrics", "match", "offset.reset", "isolation.level"];
+
+impl Redaction<Self> for State {
+    fn state(state: &mut Self, redactor: &mut Redactor) {
+        state.conceal(&mut Secrets(redactor));
+    }
+
+    fn command(bytes: &Bytes, redactor: &mut Redactor) -> Result<(Bytes, String), String> {
+        let mut secrets = Secrets(redactor);
+        let text = |command: &dyn Debug| format!("{command:?}");
+        let (encoded, text) = if let Some(Label::Extension(version)) = Label::of(bytes) {
+            let read = decode_extension(version, bytes, Command::read);
+            let (mut command, author) = read.map_err(|error| error.to_string())?;
+            secrets.command(&mut command);
+            match author {
+                Some(author) => (
+                    encode_extension::<Self>(&Signed(&command, &author), version),
+                    format!("{command:?} by {:?}", author.name),
+                ),
+                None => (encode_extension::<Self>(&command, version), text(&command)),
+            }
+        } else {
+            let mut change = decode::<Self, Change>(bytes).map_err(|error| error.to_string())?;
+            secrets.change(&mut change);
+            (encode_command::<Self>(&change, Self::VERSION), text(&change))
+        };
+        Ok((encoded.map_err(|unfit| format!("it cannot be encoded: {unfit:?}"))?, text))
+    }
+}
+
+impl State {
+    /// The last entries of the history, without secrets.
+    pub fn redacted_history(&self, redactor: &mut Redactor) -> Result<HistoryPage, String> {
+        let limit = Some(HistoryQuery::LIMIT_MAX);
+        let query = HistoryQuery { routine: true, limit, ..HistoryQuery::default() };
+        let (mut page, mut secrets) = (self.history_page(&query, true)?, Secrets(redactor));
+        for entry in &mut page.entries {
+            let kind = Kind::parse(&entry.kind)?;
+            if kind == Kind::Token {
+                secrets.token_id(&mut entry.name);
+            }
+            let has_configs = ["alter_configs", "delete_topic"].contains(&entry.action.as_str());
+            for change in &mut entry.changes {
+                // A field may name the owner of its config after a space.
+                let name = change.field.split(' ').next().unwrap_or_default();
+                let owner = match kind {
+                    Kind::Group | Kind::ClientMetrics => None,
+                    Kind::Topic => Some(ResourceType::Topic),
+                    _ => Some(ResourceType::Broker),
+                };
+                for value in [&mut change.before, &mut change.after].into_iter().flatten() {
+                    *value = if has_configs {
+                        secrets.text(owner, name, value)
+                    } else {
+                        secrets.0.clean(value)
+                    };
+                }
+            }
+        }
+        Ok(page)
+    }
+}
+
+struct Secrets<'a>(&'a mut Redactor);
+
+const fn type_of(resource: &ConfigResource) -> ResourceType {
+    match resource {
+        ConfigResource::Topic(_) => ResourceType::Topic,
+        ConfigResource::Broker(_) => ResourceType::Broker,
+    }
+}
+
+impl Secrets<'_> {
+    /// The stand-in for a value of the config `name`. Without an `owner`, it is a client's config.
+    fn text(&mut self, owner: Option<ResourceType>, name: &str, value: &str) -> String {
+        let is_plain = match owner {
+            Some(owner) => is_plain(owner, name),
+            None if super::is_secret(name) => false,
+            None => {
+                (name.strip_suffix(".ms").is_some() && value.parse::<i64>().is_ok())
+                    || ["true", "false"].contains(&value)
+                    || CLIENT_WORDS.iter().any(|ending| name.ends_with(ending))
+            }
+        };
+        if is_plain {
+            return without_credentials(value);
+        }
+        self.0.learn(value);
+        HIDDEN.to_owned()
+    }
+
+    fn value(&mut self, owner: Option<ResourceType>, name: &str, value: &mut ConfigValue) {
+        let text = self.text(owner, name, value.as_str());
+        if text != value.as_str() {
+            *value = text.parse().or_else(|_| HIDDEN.parse()).expect("a short text is a value");
+        }
+    }
+
+    fn changes(&mut self, owner: Option<ResourceType>, changes: &mut [ConfigChange]) {
+        use ConfigOperation::{Append, Delete, Set, Subtract};
+        for ConfigChange { name, operation } in changes {
+            match operation {
+                Set(value) | Append(value) | Subtract(value) => {
+                    self.value(owner, name.as_str(), value);
+                }
+                Delete => {}
+            }
+        }
+    }
+
+    /// A token's password is derived from its id. The stand-in has too few bits to lead back to it.
+    fn token_id(&mut self, id: &mut String) {
+        self.0.learn(id);
+        *id = format!("token-{:010x}", xxh3_64(id.as_bytes()) >> 24);
+    }
+
+    fn change(&mut self, change: &mut Change) {
+        use Change as C;
+        match change {
+            C::AlterConfigs(it) => self.changes(Some(type_of(&it.resource)), &mut it.changes),
+            C::CreateTopic(it) => {
+                for (name, value) in &mut it.configs {
+                    self.value(Some(ResourceType::Topic), name.as_str(), value);
+                }
+            }
+            C::RegisterBroker(_)
+            | C::UpdateBroker(_)
+            | C::UnregisterBroker(_)
+            | C::CreatePartition(_)
+            | C::RegisterProducer(_)
+            | C::FenceBroker(_)
+            | C::UnfenceBroker(_)
+            | C::BeginShutdown(_)
+            | C::AlterPartition(_)
+            | C::ElectLeaders(_)
+            | C::ReassignPartition(_)
+            | C::CreatePartitions(_)
+            | C::DeleteTopic(_)
+            | C::AllocateProducerIds(_)
+            | C::UpdateFeature(_) => {}
+        }
+    }
+
+    fn command(&mut self, command: &mut Command) {
+        use Command as C;
+        match command {
+            C::Plain(change) | C::Trusted(change) => self.change(change),
+            C::AlterConfigs { resource, changes, .. }
+            | C::ForwardConfigs { resource, changes, .. } => {
+                let owner = match resource {
+                    KafkaResource::Cluster(resource) => Some(type_of(resource)),
+                    KafkaResource::Client(_) => None,
+                };
+                self.changes(owner, changes);
+            }
+            C::AlterScram { changes, .. } => {
+                changes.iter_mut().filter_map(|(_, keys)| keys.as_mut()).for_each(blank);
+            }
+            C::CreateToken(token) => self.token(token),
+            C::AlterToken { id, .. } => self.token_id(id),
+            C::NoteSettings(settings) => self.fallbacks(settings),
+            C::Switch { step, .. } => self.switch(step),
+            C::Enable { .. }
+            | C::Announce(_)
+            | C::Retire(_)
+            | C::FailDirectories { .. }
+            | C::AssignDirectories { .. }
+            | C::UpdateFeatures(_)
+            | C::ReassignEqually(_)
+            | C::AlterAcls { .. }
+            | C::AlterQuotas { .. }
+            | C::Found { .. }
+            | C::Register { .. }
+            | C::Cordon { .. }
+            | C::RegisterController(_)
+            | C::UnregisterController(_)
+            | C::SweepTokens { .. }
+            | C::Idle
+            | C::RaiseEpoch
+            | C::NoteSnapshot(_)
+            | C::NoteSilences(_)
+            | C::AlterGuardRails(_)
+            | C::Job(_)
+            | C::Repair(_)
+            | C::InstallLeaders(_)
+            | C::NoteDivergence(..)
+            | C::NoteUnreached(_)
+            | C::NoteBroker(..)
+            | C::TurnOnEligible
+            | C::SetElectionRule(_)
+            | C::DismissBroker(_) => {}
+        }
+    }
+
+    fn switch(&mut self, step: &mut Switch) {
+        use Switch as S;
+        match step {
+            S::Receive(parcel) | S::Inherit { parcel, .. } | S::Seal { parcel, .. } => {
+                self.piece(&mut parcel.piece);
+            }
+            S::Reseal { records, .. } => self.piece(records),
+            S::Shadow
+            | S::Meet { .. }
+            | S::Stand
+            | S::Lead
+            | S::Release { .. }
+            | S::Yield { .. }
+            | S::Reclaim(_)
+            | S::Freeze(_)
+            | S::Thaw
+            | S::Confirm
+            | S::Outbid(_)
+            | S::Forget(_)
+            | S::Pad(_)
+            | S::Prove(_)
+            | S::StandAgain
+            | S::Arrive(_)
+            | S::Retreat { .. }
+            | S::StopWaiting
+            | S::ConfirmStopped(_) => {}
+        }
+    }
+}
+
+/// Keeps the lengths, which the rules check.
+fn blank(keys: &mut ScramKeys) {
+    keys.salt.fill(0);
+    for key in [&mut keys.stored_key, &mut keys.server_key] {
+        *key = Secret::new(vec![0; key.expose().len()]);
+    }
+}
+
+impl Concealer for Secrets<'_> {
+    fn config(&mut self, ConfigRecord { resource, name, value }: &mut ConfigRecord) {
+        if let Some(it) = value {
+            self.value(Some(type_of(resource)), name.as_str(), it);
+        }
+    }
+
+    fn client_config(&mut self, ClientConfig { name, value, .. }: &mut ClientConfig) {
+        if let Some(it) = value {
+            self.value(None, name.as_str(), it);
+        }
+    }
+
+    fn fallbacks(&mut self, Fallbacks { given, adopted }: &mut Fallbacks) {
+        for (name, value) in given.iter_mut().chain(adopted) {
+            *value = self.text(Some(ResourceType::Broker), name, value);
+        }
+    }
+
+    fn security(&mut self, record: &mut SecurityRecord) {
+        match record {
+            SecurityRecord::Scram(_, _, keys) => keys.iter_mut().for_each(blank),
+            SecurityRecord::Password(_, _, Some(value)) => {
+                self.0.learn(value.expose().as_str());
+                *value = Secret::new(HIDDEN.parse().expect("a short text is a value"));
+            }
+            SecurityRecord::Password(_, _, None)
+            | SecurityRecord::Acl(..)
+            | SecurityRecord::Quota(..) => {}
+        }
+    }
+
+    fn token(&mut self, token: &mut DelegationToken) {
+        self.token_id(&mut token.id);
+    }
+
+    /// A piece that cannot be read loses all its records.
+    fn piece(&mut self, piece: &mut Piece) {
+        let mut records = piece.records().unwrap_or_default();
+        for record in &mut records {
+            // Kafka's own bytes repeat the secret. A record of an unknown kind has only them.
+            if let Some(original) = record.original.as_mut().filter(|it| it.control.is_none()) {
+                original.value = Secret::new(Bytes::new());
+            }
+            match &mut record.fact {
+                Fact::Config(config) => self.config(config),
+                Fact::ClientConfig(config) => self.client_config(config),
+                Fact::Security(record) => self.security(record),
+                Fact::Token(token) => self.token(token),
+                Fact::RemoveToken(id) => self.token_id(id),
+                Fact::Nothing
+                | Fact::Voters(_)
+                | Fact::Broker(..)
+                | Fact::BrokerChange(_)
+                | Fact::Topic(_)
+                | Fact::RemoveTopic(_)
+                | Fact::Partition(_)
+                | Fact::ClearEligible(_)
+                | Fact::Feature(_)
+                | Fact::ProducerIds { .. }
+                | Fact::RemoveAcl(_)
+                | Fact::Controller(_)
+                | Fact::RemoveController(_)
+                | Fact::ZkState(_) => {}
+            }
+        }
+        *piece = Piece::of(&records);
+    }
+}

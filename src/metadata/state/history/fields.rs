@@ -1,0 +1,226 @@
+//! The old and new values in each entry. No secret gets past this file.
+
+use std::fmt::{self, Display};
+
+use super::subject::{acl_resource, of_configs, text_of};
+use super::{Action, Draft};
+use crate::security::acl;
+use crate::state::{Entry, KafkaMode, Row, Slot, State};
+use crate::value::HIDDEN;
+use crate::{
+    BrokerId, BrokerStatus, ConfigRecord, ConfigResource, ConfigValue, LogEnd, Record,
+    RegisterBrokerRecord, ScramMechanism, SecurityRecord, is_secret,
+};
+
+/// Items with commas between them.
+#[derive(PartialEq)]
+struct List<'a, T>(&'a [T]);
+
+fn list<T>(items: &[T]) -> Option<List<'_, T>> {
+    (!items.is_empty()).then_some(List(items))
+}
+
+impl<T: Display> Display for List<'_, T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let comma = |place| if place == 0 { "" } else { "," };
+        self.0.iter().enumerate().try_for_each(|(place, item)| write!(f, "{}{item}", comma(place)))
+    }
+}
+
+impl State {
+    /// Notes the change that `entry` is about to make.
+    pub(in crate::state) fn note_in_history(&mut self, entry: &Entry) {
+        if let Entry::Partition(partition) = entry {
+            return self.note_row_in_history(&partition.row);
+        }
+        if let Some(mut draft) = self.draft.take() {
+            draft.note(self, entry);
+            self.draft = Some(draft);
+        }
+    }
+
+    /// Notes the logs that were compared for the election of a partition.
+    pub(crate) fn note_logs_in_history(&mut self, slot: Slot, logs: &[(BrokerId, Option<LogEnd>)]) {
+        let Some(draft) = self.draft.as_mut().filter(|_| !logs.is_empty()) else { return };
+        let row = self.partitions.row(slot);
+        let texts = logs.iter().map(|(id, end)| match end {
+            Some(end) => format!("broker {id} ({end})"),
+            None => format!("broker {id} (no answer)"),
+        });
+        let name = format!("{}-{} logs", self.topics[row.topic()].fields.name, row.partition_id());
+        draft.add(&name, None, Some(&texts.collect::<Vec<_>>().join(", ")));
+    }
+
+    /// Large commands only count here, unless an election may be unclean.
+    fn note_row_in_history(&mut self, row: &Row) {
+        let is_listed = self.draft.as_mut().is_some_and(|draft| {
+            draft.counts.partitions += 1;
+            draft.lists_partitions
+        });
+        let (after, id) = (row.lists(), row.partition_id());
+        if !is_listed && !after.recovering {
+            return;
+        }
+        let Some(slot) = self.partitions.slot(row.topic(), id) else { return };
+        let (before, topic) = (self.partitions.row(slot).lists(), &self.topics[row.topic()]);
+        let is_unclean = after.follows_uncleanly(&before, self.rules);
+        if is_unclean {
+            self.unclean.note(topic, row);
+        }
+        let (Some(draft), name) = (&mut self.draft, &topic.fields.name) else { return };
+        if is_unclean || is_listed {
+            draft.note_topic(name.as_str());
+        }
+        if is_unclean {
+            draft.counts.unclean += 1;
+            draft.compare(
+                format_args!("{name}-{id} leader (unclean)"),
+                before.leader,
+                after.leader,
+            );
+        } else if is_listed {
+            draft.compare(format_args!("{name}-{id} leader"), before.leader, after.leader);
+            draft.compare(format_args!("{name}-{id} isr"), list(&before.isr), list(&after.isr));
+        }
+        if is_listed {
+            draft.compare(format_args!("{name}-{id} replicas"), list(before.all), list(after.all));
+            let (before, after) = (list(before.removing), list(after.removing));
+            draft.compare(format_args!("{name}-{id} removing"), before, after);
+        }
+    }
+}
+
+impl Draft {
+    fn note(&mut self, state: &State, entry: &Entry) {
+        match (entry, state.kafka()) {
+            // The job's throttle stands for the configs of all its brokers and topics.
+            (Entry::Plain(Record::Config(_)), _)
+                if matches!(
+                    self.action,
+                    Action::AlterJob | Action::AdvanceJob | Action::EndJob
+                ) => {}
+            (Entry::Plain(Record::Config(it)), _) => self.note_config(state, &it.fields),
+            // Outside Kafka mode, a topic's configs end without records of their own.
+            (Entry::Plain(Record::RemoveTopic(it)), _) => {
+                for (name, value) in
+                    state.configs.of(&ConfigResource::Topic(it.fields.name.clone()))
+                {
+                    self.note_value(
+                        name.as_str(),
+                        is_secret(name.as_str()),
+                        Some(value.as_str()),
+                        None,
+                    );
+                }
+            }
+            // A registration first closes the former incarnation.
+            (Entry::Broker(it, _), _)
+                if self.action == Action::RegisterBroker && it.fields.is_closed() => {}
+            (Entry::Plain(Record::FeatureLevel(it)), _) => {
+                let name = it.fields.name.as_str();
+                self.compare(name, Some(state.feature_level(name)), Some(it.fields.feature_level));
+            }
+            (Entry::Broker(it, _), _) => {
+                let before = state.brokers.latest(it.fields.broker_id);
+                self.note_broker(before.map(|it| &it.fields), &it.fields);
+            }
+            (Entry::ClientConfig(it), Some(kafka)) => {
+                let (name, all) = (it.name.as_str(), kafka.configs_of(&it.resource));
+                let [before, after] =
+                    [all.get(name), it.value.as_ref()].map(|it| it.map(ConfigValue::as_str));
+                self.note_value(name, is_secret(name), before, after);
+            }
+            (Entry::Security(record), Some(kafka)) => self.note_security(kafka, record),
+            (Entry::Token(token, exists), Some(kafka)) => {
+                let before = kafka.security.tokens.get(&token.id).map(|it| it.expires_ms);
+                self.compare("expiresMs", before, exists.then_some(token.expires_ms));
+            }
+            _ => {}
+        }
+    }
+
+    fn note_config(&mut self, state: &State, config: &ConfigRecord) {
+        let (resource, name) = (&config.resource, config.name.as_str());
+        let is_hidden = is_secret(name) || resource.may_be_secret(name);
+        let (before, owner) = (state.configs.value(resource, name), of_configs(resource));
+        let after = config.value.as_ref().map(ConfigValue::as_str);
+        if self.is_about(&owner) {
+            self.note_value(name, is_hidden, before, after);
+        } else {
+            self.note_value(&format!("{name} of {}", text_of(&owner)), is_hidden, before, after);
+        }
+    }
+
+    fn note_value(
+        &mut self,
+        name: &str,
+        is_hidden: bool,
+        before: Option<&str>,
+        after: Option<&str>,
+    ) {
+        if is_hidden {
+            self.note_secret(name, before.is_some(), after.is_some());
+        } else if before != after {
+            self.add(name, before, after);
+        }
+    }
+
+    /// An equal value is noted too. Otherwise the history would confirm a guess.
+    fn note_secret(&mut self, name: &str, was_set: bool, is_set: bool) {
+        if was_set || is_set {
+            self.add(name, was_set.then_some(HIDDEN), is_set.then_some(HIDDEN));
+        }
+    }
+
+    fn note_broker(&mut self, before: Option<&RegisterBrokerRecord>, after: &RegisterBrokerRecord) {
+        let status = |it: &RegisterBrokerRecord| match it.broker_status {
+            BrokerStatus::Alive | BrokerStatus::Unfenced if it.in_controlled_shutdown => {
+                "SHUTTING_DOWN"
+            }
+            status => status.as_str(),
+        };
+        self.compare(
+            "status",
+            before.filter(|it| it.uuid == after.uuid).map(status),
+            Some(status(after)),
+        );
+        self.compare("host", before.map(|it| &it.broker_host), Some(&after.broker_host));
+        self.compare("port", before.map(|it| &it.broker_port), Some(&after.broker_port));
+        let Some(before) = before else { return };
+        self.compare("rack", Some(&before.rack_id), Some(&after.rack_id));
+        self.compare("protocol", Some(&before.security_protocol), Some(&after.security_protocol));
+        self.compare("directories", list(&before.log_dirs), list(&after.log_dirs));
+    }
+
+    fn note_security(&mut self, kafka: &KafkaMode, record: &SecurityRecord) {
+        let known = &kafka.security;
+        match record {
+            SecurityRecord::Acl(rule, _, exists) => {
+                let verb = if rule.allows { "allow" } else { "deny" };
+                let operation = acl::operation_name(rule.operation);
+                let text = format!("{verb} {operation} to {} from {}", rule.principal, rule.host);
+                self.compare(
+                    acl_resource(rule),
+                    (!exists).then_some(&text),
+                    exists.then_some(&text),
+                );
+            }
+            SecurityRecord::Scram(user, mechanism, keys) => {
+                let name = match mechanism {
+                    ScramMechanism::Sha256 => "SCRAM-SHA-256",
+                    ScramMechanism::Sha512 => "SCRAM-SHA-512",
+                };
+                let was_set = known.scram.contains_key(&(user.clone(), *mechanism));
+                self.note_secret(name, was_set, keys.is_some());
+            }
+            SecurityRecord::Quota(entity, name, bits) => {
+                let before = known.quotas.get(&(entity.clone(), name.clone())).copied();
+                self.compare(name, before.map(f64::from_bits), bits.map(f64::from_bits));
+            }
+            SecurityRecord::Password(owner, name, value) => {
+                let was_set = known.passwords.contains_key(&(*owner, name.clone()));
+                self.note_secret(name.as_str(), was_set, value.is_some());
+            }
+        }
+    }
+}

@@ -1,0 +1,314 @@
+//! The action and the object of each command. The history and the audit log use the same ones.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use yakt_base::quote::shortened;
+
+use super::{Action, Kind, Lane};
+use crate::security::acl;
+use crate::value::ELR_VERSION;
+use crate::{
+    Acl, BrokerId, BrokerRef, Change, ClientResource, Command, ConfigResource, DivergentFetch,
+    ElectionCause, Finding, HealChange, JobChange, JobGoal, KafkaResource, QuotaEntity,
+    ReassignPartition, State, Switch, TokenPeriod, Uuid,
+};
+
+/// The kind and the name of an object.
+pub(super) type Object<'a> = (Kind, Cow<'a, str>);
+
+pub(super) const CLUSTER: Object<'static> = (Kind::Cluster, Cow::Borrowed(""));
+
+pub struct Subject<'a> {
+    #[doc(hidden)]
+    pub action: Action,
+    pub(super) lane: Lane,
+    pub(super) object: Object<'a>,
+}
+
+impl Subject<'_> {
+    #[doc(hidden)]
+    pub fn is_routine(&self) -> bool {
+        self.lane == Lane::Routine
+    }
+
+    #[doc(hidden)]
+    pub fn object_text(&self) -> String {
+        text_of(&self.object)
+    }
+}
+
+/// Such as `topic orders`.
+pub(super) fn text_of((kind, name): &Object<'_>) -> String {
+    [kind.as_str(), if name.is_empty() { "" } else { " " }, &shortened(name)].concat()
+}
+
+fn numbered(kind: Kind, id: impl std::fmt::Display) -> Object<'static> {
+    (kind, id.to_string().into())
+}
+
+/// The object of all items, or `otherwise` if they differ.
+fn common<'a>(mut all: impl Iterator<Item = Object<'a>>, otherwise: Kind) -> Object<'a> {
+    all.next().filter(|first| all.all(|it| it == *first)).unwrap_or((otherwise, Cow::Borrowed("")))
+}
+
+pub(super) fn of_configs(resource: &ConfigResource) -> Object<'_> {
+    match resource {
+        ConfigResource::Topic(name) => (Kind::Topic, name.as_str().into()),
+        ConfigResource::Broker(Some(id)) => numbered(Kind::Broker, id),
+        ConfigResource::Broker(None) => CLUSTER,
+    }
+}
+
+fn of_any_configs(resource: &KafkaResource) -> Object<'_> {
+    match resource {
+        KafkaResource::Cluster(resource) => of_configs(resource),
+        KafkaResource::Client(ClientResource::Group(name)) => (Kind::Group, name.into()),
+        KafkaResource::Client(ClientResource::Metrics(name)) => (Kind::ClientMetrics, name.into()),
+    }
+}
+
+/// Such as `Topic:LITERAL:orders`, as Kafka's authorizer logs it.
+pub(super) fn acl_resource(rule: &Acl) -> String {
+    let pattern = if rule.is_prefix { "PREFIXED" } else { "LITERAL" };
+    format!("{}:{pattern}:{}", acl::resource_type_name(rule.resource_type), rule.name)
+}
+
+fn of_quota(entity: &QuotaEntity) -> Object<'static> {
+    let parts = entity
+        .iter()
+        .map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("<default>")));
+    (Kind::Quota, parts.collect::<Vec<_>>().join(",").into())
+}
+
+const fn action_of(step: &Switch) -> Option<Action> {
+    Some(match step {
+        Switch::Shadow => Action::ShadowKafka,
+        Switch::Stand => Action::TakeOverKafka,
+        Switch::Lead => Action::LeadKafka,
+        Switch::Yield { .. } | Switch::Retreat { .. } => Action::HandBackKafka,
+        Switch::ConfirmStopped(_) => Action::ConfirmStopped,
+        Switch::Release { .. } => Action::ReleaseKafka,
+        Switch::Reclaim(_) => Action::ReclaimKafka,
+        Switch::Freeze(_) => Action::FreezeKafka,
+        Switch::Thaw => Action::ThawKafka,
+        Switch::Forget(_) => Action::RetireSignposts,
+        Switch::Meet { .. }
+        | Switch::Receive(_)
+        | Switch::Inherit { .. }
+        | Switch::Seal { .. }
+        | Switch::Confirm
+        | Switch::Outbid(_)
+        | Switch::Pad(_)
+        | Switch::Prove(_)
+        | Switch::Reseal { .. }
+        | Switch::StandAgain
+        | Switch::Arrive(_)
+        | Switch::StopWaiting => return None,
+    })
+}
+
+impl State {
+    /// `None` for the leader's bookkeeping. An object that this state lacks is named by its id.
+    pub fn subject<'a>(&'a self, command: &'a Command) -> Option<Subject<'a>> {
+        use Action as A;
+        use Lane::{Brokers, Layout, Removals, Routine, Settings};
+
+        let (topic, broker) = (|it| self.topic_object(it), |id| numbered(Kind::Broker, id));
+        let (action, lane, object) = match command {
+            Command::Plain(change) | Command::Trusted(change) => {
+                return self.change_subject(change);
+            }
+            Command::ReassignEqually(it) => (A::ReassignPartition, Layout, topic(it.topic)),
+            Command::Register { broker: it, .. } => {
+                (A::RegisterBroker, Brokers, broker(it.broker_id))
+            }
+            Command::Repair(all) => (
+                A::RepairPartitions,
+                Lane::Unclean,
+                common(all.iter().map(|it| topic(it.topic)), Kind::Cluster),
+            ),
+            Command::InstallLeaders(it) => {
+                let asked =
+                    if let ElectionCause::Request(all) = &it.cause { &all[..] } else { &[] };
+                let topics =
+                    it.choices.iter().map(|it| it.revival.topic).chain(asked.iter().map(|it| it.0));
+                let action = if it.cause == ElectionCause::Repair {
+                    A::RepairPartitions
+                } else {
+                    A::ElectLeaders
+                };
+                (action, Lane::Unclean, common(topics.map(topic), Kind::Cluster))
+            }
+            Command::NoteDivergence(it, fetch) => {
+                let is_refused = *fetch != DivergentFetch::Follows;
+                is_refused.then(|| (A::RefuseBroker, Brokers, broker(it.broker_id)))?
+            }
+            Command::FailDirectories { broker: it, .. } => {
+                (A::FailDirectories, Brokers, broker(it.broker_id))
+            }
+            Command::Cordon { broker: it, .. } => {
+                (A::CordonDirectories, Routine, broker(it.broker_id))
+            }
+            Command::AssignDirectories { broker: it, .. } => {
+                (A::AssignDirectories, Routine, broker(it.broker_id))
+            }
+            Command::AlterConfigs { resource, .. } | Command::ForwardConfigs { resource, .. } => {
+                (A::AlterConfigs, Settings, of_any_configs(resource))
+            }
+            Command::UpdateFeatures(all) => {
+                let names = all.iter().map(|it| (Kind::Feature, it.name.as_str().into()));
+                (A::UpdateFeatures, Settings, common(names, Kind::Feature))
+            }
+            Command::AlterAcls { acls, exist } => {
+                let action = if *exist { A::CreateAcls } else { A::DeleteAcls };
+                let resources = acls.iter().map(|it| (Kind::Acl, acl_resource(it).into()));
+                (action, Settings, common(resources, Kind::Acl))
+            }
+            Command::AlterScram { user, .. } => (A::AlterUser, Settings, (Kind::User, user.into())),
+            Command::AlterQuotas { entity, .. } => (A::AlterQuotas, Settings, of_quota(entity)),
+            Command::CreateToken(it) => {
+                (A::CreateToken, Settings, (Kind::Token, (&it.owner).into()))
+            }
+            Command::AlterToken { id, change, .. } => match change {
+                TokenPeriod::Renew(_) => (A::RenewToken, Settings, self.token_object(id)),
+                TokenPeriod::Expire(_) => (A::ExpireToken, Settings, self.token_object(id)),
+            },
+            Command::SweepTokens { .. } => (A::ExpireToken, Routine, (Kind::Token, "".into())),
+            Command::RegisterController(it) => {
+                (A::RegisterController, Brokers, numbered(Kind::Controller, it.id))
+            }
+            Command::UnregisterController(id) => {
+                (A::UnregisterController, Removals, numbered(Kind::Controller, id))
+            }
+            Command::Enable { .. } | Command::Found { .. } => (A::EnableKafka, Removals, CLUSTER),
+            Command::Switch { step, .. } => (action_of(step)?, Removals, CLUSTER),
+            Command::Job(change) => self.job_subject(change),
+            Command::AlterGuardRails(_) => (A::AlterGuardRails, Settings, CLUSTER),
+            Command::SetElectionRule(_) => (A::AlterElectionRule, Settings, CLUSTER),
+            Command::TurnOnEligible => {
+                (A::UpdateFeatures, Settings, (Kind::Feature, ELR_VERSION.into()))
+            }
+            Command::NoteBroker(it, Finding::Ahead) => {
+                (A::RefuseBroker, Removals, broker(it.broker_id))
+            }
+            Command::DismissBroker(id) => (A::DismissBroker, Removals, broker(*id)),
+            Command::Announce(_)
+            | Command::NoteBroker(..)
+            | Command::Retire(_)
+            | Command::Idle
+            | Command::RaiseEpoch
+            | Command::NoteSnapshot(_)
+            | Command::NoteSettings(_)
+            | Command::NoteSilences(_)
+            | Command::NoteUnreached(_) => return None,
+        };
+        Some(Subject { action, lane, object })
+    }
+
+    /// Like [`subject`](Self::subject), for a bare change.
+    pub(super) fn change_subject<'a>(&'a self, change: &'a Change) -> Option<Subject<'a>> {
+        use Action as A;
+        use Lane::{Brokers, Layout, Removals, Routine, Settings};
+
+        let (topic, broker) = (|it| self.topic_object(it), |id| numbered(Kind::Broker, id));
+        let (action, lane, object) = match change {
+            Change::CreateTopic(it) => {
+                (A::CreateTopic, Layout, (Kind::Topic, it.name.as_str().into()))
+            }
+            // The service sends this for a name that it cannot find. It deletes nothing.
+            Change::DeleteTopic(it) if it.topic.is_nil() && self.topic(&it.topic).is_none() => {
+                return None;
+            }
+            Change::DeleteTopic(it) => (A::DeleteTopic, Removals, topic(it.topic)),
+            Change::CreatePartitions(it) => (A::CreatePartitions, Layout, topic(it.topic)),
+            Change::CreatePartition(it) => (A::CreatePartitions, Layout, topic(it.topic)),
+            Change::ReassignPartition(it) => (A::ReassignPartition, Layout, topic(it.topic)),
+            Change::ElectLeaders(it) => {
+                let topics = it.partitions.iter().map(|it| topic(it.0));
+                (A::ElectLeaders, Layout, common(topics, Kind::Cluster))
+            }
+            Change::AlterPartition(it) => (A::AlterPartition, Routine, topic(it.topic)),
+            Change::RegisterBroker(it) => (A::RegisterBroker, Brokers, broker(it.broker_id)),
+            Change::UpdateBroker(it) => (A::UpdateBroker, Brokers, self.broker_object(&it.broker)),
+            Change::UnregisterBroker(it) => {
+                (A::UnregisterBroker, Removals, self.broker_object(&it.broker))
+            }
+            Change::FenceBroker(it) => (A::FenceBroker, Brokers, broker(it.broker_id)),
+            Change::UnfenceBroker(it) => (A::UnfenceBroker, Brokers, broker(it.broker_id)),
+            Change::BeginShutdown(it) => (A::ShutDownBroker, Brokers, broker(it.broker_id)),
+            Change::RegisterProducer(it) => {
+                (A::AllocateProducerIds, Routine, self.broker_object(&it.broker))
+            }
+            Change::AllocateProducerIds(it) => {
+                (A::AllocateProducerIds, Routine, broker(it.broker.broker_id))
+            }
+            Change::AlterConfigs(it) => (A::AlterConfigs, Settings, of_configs(&it.resource)),
+            Change::UpdateFeature(it) => {
+                (A::UpdateFeatures, Settings, (Kind::Feature, it.name.as_str().into()))
+            }
+        };
+        Some(Subject { action, lane, object })
+    }
+
+    /// A job that starts is named by its goal, because its id is not known yet.
+    fn job_subject(&self, change: &JobChange) -> (Action, Lane, Object<'_>) {
+        let of = |brokers: &BTreeSet<BrokerId>| {
+            let ids: Vec<_> = brokers.iter().map(BrokerId::to_string).collect();
+            if ids.is_empty() { CLUSTER } else { numbered(Kind::Broker, ids.join(",")) }
+        };
+        let (action, object) = match change {
+            JobChange::Start { goal, .. } => match goal {
+                JobGoal::Drain(brokers) => (Action::DrainBrokers, of(brokers)),
+                JobGoal::Scoped(it) if !it.brokers.is_empty() => {
+                    (Action::DrainBrokers, of(&it.brokers))
+                }
+                JobGoal::Rebalance | JobGoal::Scoped(_) => (Action::Rebalance, CLUSTER),
+                JobGoal::Replicate { topic, .. } => {
+                    (Action::ReplicateTopic, self.topic_object(*topic))
+                }
+            },
+            JobChange::Cordon { brokers, is_cordoned: true } => {
+                (Action::CordonBrokers, of(brokers))
+            }
+            JobChange::Cordon { brokers, .. } => (Action::UncordonBrokers, of(brokers)),
+            JobChange::Alter { id, .. } => (Action::AlterJob, numbered(Kind::Job, id)),
+            JobChange::End { id, .. } => (Action::EndJob, numbered(Kind::Job, id)),
+            JobChange::Advance { id, .. } => (Action::AdvanceJob, numbered(Kind::Job, id)),
+            JobChange::Settle => (Action::AdvanceJob, (Kind::Job, "".into())),
+            JobChange::Heal(HealChange::Alter(it)) => {
+                (Action::AlterHealing, of(&(&it.begin_maintenance | &it.end_maintenance)))
+            }
+            JobChange::Heal(HealChange::Start { brokers, .. }) => (Action::Heal, of(brokers)),
+            JobChange::Heal(HealChange::Note { .. }) => (Action::HoldHealing, CLUSTER),
+            JobChange::CancelMove { topic, .. } => (Action::CancelMove, self.topic_object(*topic)),
+            JobChange::ForceMove(ReassignPartition { topic, .. })
+            | JobChange::RefuseMove { topic, .. } => {
+                (Action::ReassignPartition, self.topic_object(*topic))
+            }
+        };
+        let lane = match action {
+            Action::AdvanceJob => Lane::Routine,
+            Action::HoldHealing => Lane::Brokers,
+            Action::CancelMove | Action::ReassignPartition => Lane::Layout,
+            _ => Lane::Settings,
+        };
+        (action, lane, object)
+    }
+
+    fn topic_object(&self, uuid: Uuid) -> Object<'_> {
+        let name = self.topics.number(&uuid).map(|it| self.topics[it].fields.name.as_str());
+        name.map_or_else(|| numbered(Kind::Topic, uuid), |name| (Kind::Topic, name.into()))
+    }
+
+    fn broker_object(&self, broker: &BrokerRef) -> Object<'static> {
+        let id = self.brokers.get(broker).map(|it| BrokerRef::Id(it.fields.broker_id));
+        numbered(Kind::Broker, id.as_ref().unwrap_or(broker))
+    }
+
+    /// A token is named by its owner, because its id is one half of a credential.
+    fn token_object(&self, id: &str) -> Object<'_> {
+        let token = self.kafka().and_then(|kafka| kafka.security.tokens.get(id));
+        (Kind::Token, token.map_or("", |it| &it.owner).into())
+    }
+}

@@ -1,0 +1,87 @@
+//! The partitions of all topics as a paginated list.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::state::{Row, State};
+use crate::{PartitionId, PartitionRecord, Stamped, TopicRecord};
+
+/// The condition of a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples("leaderless"))]
+#[serde(rename_all = "camelCase")]
+pub enum PartitionHealth {
+    /// The partition has no leader, so it can be neither read nor written.
+    Leaderless,
+    /// The partition has a leader, but not all of its replicas are in sync.
+    UnderReplicated,
+    /// The partition has a leader, and all of its replicas are in sync.
+    Healthy,
+}
+
+impl PartitionHealth {
+    fn of(row: &Row) -> Self {
+        let lists = row.lists();
+        if lists.leader.is_none() {
+            Self::Leaderless
+        } else if lists.isr.len() < lists.all.len() {
+            Self::UnderReplicated
+        } else {
+            Self::Healthy
+        }
+    }
+}
+
+/// A partition in the list.
+#[derive(Clone, Debug)]
+pub struct ListedPartition<'a> {
+    /// The topic.
+    pub topic: &'a Arc<Stamped<TopicRecord>>,
+    /// The number in the topic.
+    pub id: PartitionId,
+    /// The partition. `None` if it does not match the health filter. Such partitions are still
+    /// yielded, so that the caller can pause during a long scan.
+    pub record: Option<Stamped<PartitionRecord>>,
+}
+
+impl State {
+    /// The partitions of the topics whose names begin with `prefix`, sorted by topic name and
+    /// partition number. `after` is an exclusive cursor: a topic name and a partition number.
+    /// Partitions that do not match `health` are yielded without a record.
+    pub fn partitions_after<'a>(
+        &'a self,
+        after: Option<(&'a str, PartitionId)>,
+        prefix: &'a str,
+        health: Option<PartitionHealth>,
+    ) -> impl Iterator<Item = ListedPartition<'a>> {
+        self.selected_partitions(after, prefix, health, false)
+    }
+
+    /// Like [`partitions_after`](Self::partitions_after), with a further filter.
+    pub fn selected_partitions<'a>(
+        &'a self,
+        after: Option<(&'a str, PartitionId)>,
+        prefix: &'a str,
+        health: Option<PartitionHealth>,
+        only_below_min_isr: bool,
+    ) -> impl Iterator<Item = ListedPartition<'a>> {
+        let first = after.map_or(prefix, |(name, _)| name.max(prefix));
+        let names =
+            self.topics.by_name().range::<_, str>((Bound::Included(first), Bound::Unbounded));
+        let names = names.take_while(move |(name, _)| name.as_str().starts_with(prefix));
+        names.flat_map(move |(name, number)| {
+            let last = after.filter(|(last, _)| *last == name.as_str()).map(|(_, id)| id);
+            let slots = self.partitions.of_topic(*number, last.unwrap_or(PartitionId::MIN));
+            slots.filter(move |(id, _)| Some(*id) != last).map(move |(id, slot)| {
+                let row = self.partitions.row(slot);
+                let record = health.is_none_or(|health| health == PartitionHealth::of(row))
+                    && (!only_below_min_isr || self.is_row_below_min_isr(row));
+                let record = record.then(|| self.partition_in(slot));
+                ListedPartition { topic: &self.topics[*number], id, record }
+            })
+        })
+    }
+}

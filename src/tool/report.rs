@@ -1,0 +1,26 @@
+//! The metadata in `yakt report`.
+
+use serde_json::Value;
+use yakt_base::redact::Redactor;
+use yakt_cli::Failure;
+use yakt_cli::report::Extension;
+use yakt_metadata::State;
+
+use super::Yakt;
+
+impl Extension for Yakt {
+    type ReportFlags = ();
+    type Redaction = State;
+
+    const KNOWS_SECRETS: bool = true;
+    const PAGES: &[&str] =
+        &["/describe_health?consistency=stale", "/describe_kafka?consistency=stale"];
+
+    fn has_state((): &()) -> bool {
+        true
+    }
+
+    fn history(state: &State, redactor: &mut Redactor) -> Result<Option<Value>, Failure> {
+        Ok(Some(serde_json::to_value(state.redacted_history(redactor)?)?))
+    }
+}
