@@ -25,7 +25,7 @@ use yakt_cluster::raft::config::LOG_SEGMENT_BYTES;
 use yakt_cluster::raft::storage::{LogStore, OpenFiles, Store};
 use yakt_cluster::raft::wire::{self, Wired};
 use yakt_cluster::raft::{EntryId, Leader, LogEntry, Payload, SharedProposal, TypeConfig};
-use yakt_metadata::{Change, CreateTopic, State};
+use yakt_metadata::{Command, CreateTopic, State};
 
 /// Size of a record with one entry, in bytes. This is the smallest write.
 const RECORD_BYTES: usize = 512;
@@ -33,9 +33,9 @@ const RECORD_BYTES: usize = 512;
 fn entry(index: u64) -> LogEntry {
     let name = format!("a-topic-whose-name-makes-an-entry-of-three-hundred-bytes-{index:0>180}");
     let uuid = Uuid::from_u64_pair(index, index);
-    let change = Change::CreateTopic(CreateTopic::empty(uuid, name.parse().expect("a name")));
+    let change = Command::CreateTopic(CreateTopic::empty(uuid, name.parse().expect("a name")));
     let clock = Timestamp::from_micros(1_000_000_000_000_000 + index);
-    let proposal = Proposal::new::<State>(clock, None, &change);
+    let proposal = Proposal::new::<State>(clock, None, &change.into());
     let leader = Leader { term: 1, voted_for: 1 }.to_committed();
     LogEntry {
         log_id: EntryId::new(leader, index),

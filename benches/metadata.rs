@@ -11,8 +11,8 @@ use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, 
 use yakt::machine::{Replicated, Timestamp};
 use yakt::metadata::{BrokerId, LeaderChoice, RackId, SecurityProtocol, Uuid};
 use yakt_metadata::{
-    Audience, Change, CreatePartition, CreateTopic, RegisterBroker, RegisterProducer, SnapshotKind,
-    State, UpdateBroker,
+    Audience, Command, CreatePartition, CreateTopic, RegisterBroker, RegisterProducer,
+    SnapshotKind, State, UpdateBroker,
 };
 
 /// Number of commands in one measurement. It is large enough to hide the clock's resolution.
@@ -34,8 +34,8 @@ fn id<T: TryFrom<u32, Error: std::fmt::Debug>>(n: u64) -> T {
     T::try_from(u32::try_from(n).expect("few enough")).expect("in range")
 }
 
-fn register(n: u64) -> Change {
-    Change::RegisterBroker(RegisterBroker {
+fn register(n: u64) -> Command {
+    Command::RegisterBroker(RegisterBroker {
         uuid: uuid(1, n),
         broker_id: id(n),
         host: format!("broker-{n}.example").parse().expect("a host"),
@@ -46,13 +46,13 @@ fn register(n: u64) -> Change {
     })
 }
 
-fn topic(n: u64) -> Change {
+fn topic(n: u64) -> Command {
     let name = format!("topic-with-a-name-of-usual-length-{n}");
-    Change::CreateTopic(CreateTopic::empty(uuid(2, n), name.parse().expect("a name")))
+    Command::CreateTopic(CreateTopic::empty(uuid(2, n), name.parse().expect("a name")))
 }
 
-fn partition(topic: u64, n: u64, brokers: u64) -> Change {
-    Change::CreatePartition(CreatePartition {
+fn partition(topic: u64, n: u64, brokers: u64) -> Command {
+    Command::CreatePartition(CreatePartition {
         topic: uuid(2, topic),
         partition_id: id(n),
         replicas: (0..3).map(|step| uuid(1, (topic + n + step) % brokers).into()).collect(),
@@ -86,11 +86,10 @@ impl Cluster {
         cluster
     }
 
-    #[expect(clippy::needless_pass_by_value, reason = "calls are shorter")]
-    fn apply(&mut self, change: Change) {
+    fn apply(&mut self, change: Command) {
         self.clock += 1;
         let clock = Timestamp::from_micros(self.clock);
-        black_box(&self.state.run(clock, &change)).as_ref().expect("it fits");
+        black_box(&self.state.run(clock, &change.into())).as_ref().expect("it fits");
     }
 }
 
@@ -104,10 +103,10 @@ fn apply(c: &mut Criterion) {
     let mut group = c.benchmark_group("apply");
     group.throughput(Throughput::Elements(COMMANDS));
     let cluster = Cluster::of(10_000);
-    let kinds: [(&str, fn(u64) -> Change); 5] = [
+    let kinds: [(&str, fn(u64) -> Command); 5] = [
         ("register_broker", |n| register(5_000 + n)),
         ("update_broker", |n| {
-            Change::UpdateBroker(UpdateBroker {
+            Command::UpdateBroker(UpdateBroker {
                 broker: id::<BrokerId>(n % 100).into(),
                 host: None,
                 port: Some("9093".parse().expect("a port")),
@@ -120,7 +119,7 @@ fn apply(c: &mut Criterion) {
         ("create_partition", |n| partition(n % 100, u64::from(PARTITIONS) + n, 100)),
         ("register_producer", |n| {
             let broker = id::<BrokerId>(n % 100).into();
-            Change::RegisterProducer(RegisterProducer { broker, producer_id: None })
+            Command::RegisterProducer(RegisterProducer { broker, producer_id: None })
         }),
     ];
     for (kind, change) in kinds {

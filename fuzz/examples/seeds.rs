@@ -20,7 +20,7 @@ use yakt_fuzz::codec::{Kind, input};
 use yakt_fuzz::folder::{self, Files};
 use yakt_fuzz::frames::{self, Way};
 use yakt_fuzz::recovery::{STEP_BYTES, Step};
-use yakt_metadata::{Change, CreatePartition, CreateTopic, RegisterBroker, State};
+use yakt_metadata::{Command, CreatePartition, CreateTopic, RegisterBroker, State};
 
 fn main() {
     codec();
@@ -68,7 +68,7 @@ fn kafka() {
 }
 
 fn codec() {
-    let register = Change::RegisterBroker(RegisterBroker {
+    let register = Command::RegisterBroker(RegisterBroker {
         uuid: Uuid::from_u128(1),
         broker_id: 1.try_into().expect("legal"),
         host: "localhost".parse().expect("legal"),
@@ -78,8 +78,8 @@ fn codec() {
         session: None,
     });
     let topic = CreateTopic::empty(Uuid::from_u128(2), "topic".parse().expect("legal"));
-    let topic = Change::CreateTopic(topic);
-    let partition = Change::CreatePartition(CreatePartition {
+    let topic = Command::CreateTopic(topic);
+    let partition = Command::CreatePartition(CreatePartition {
         topic: Uuid::from_u128(2),
         partition_id: 0.try_into().expect("legal"),
         replicas: vec![Uuid::from_u128(1).into()],
@@ -90,15 +90,15 @@ fn codec() {
     });
     let clock = |n| Timestamp::from_micros(1_700_000_000_000_000 + n);
     let key = IdempotencyKey::new("a key", 7).ok();
-    let proposal = Proposal::new::<State>(clock(0), key, &register);
+    let proposal = Proposal::new::<State>(clock(0), key, &register.into());
     let mut state = Replicated::<State>::default();
     let applied = state.apply(&proposal).expect("the command can be decoded");
-    for (n, change) in [&topic, &partition].into_iter().enumerate() {
-        state.run(clock(1 + n as u64), change).expect("applied");
+    for (n, change) in [topic, partition].into_iter().enumerate() {
+        state.run(clock(1 + n as u64), &change.into()).expect("applied");
     }
 
     seed("codec", "state", input(Kind::State, &state.encode()));
-    value("command", Kind::Command, &register);
+    seed("codec", "command", input(Kind::Command, proposal.command.as_ref().expect("a command")));
     value("applied", Kind::Applied, &applied);
     value("proposal", Kind::Proposal, &proposal);
     value("ballot", Kind::Ballot, &Wired(Ballot::new_committed(3, 2)));

@@ -8,11 +8,13 @@ use serde::de::DeserializeOwned;
 use yakt::env::TokioEnv;
 use yakt::machine::{Applied, Proposal, Replicated};
 use yakt_base::codec::{decode_versioned, encode_versioned};
+use yakt_base::machine::Machine;
+use yakt_base::machine::command::{Instruction, encode_command};
 use yakt_cluster::raft::network::message::{Call, Hello, Return};
 use yakt_cluster::raft::storage::Identity;
 use yakt_cluster::raft::wire::Wired;
 use yakt_cluster::raft::{Ballot, LogEntry, SnapshotMeta};
-use yakt_metadata::{Change, State};
+use yakt_metadata::State;
 
 /// The type of the encoded value.
 #[derive(Clone, Copy, Debug)]
@@ -74,13 +76,23 @@ pub fn run(data: &[u8]) {
         Kind::SnapshotMeta => value::<Wired<SnapshotMeta>>(bytes),
         Kind::Ballot => value::<Wired<Ballot>>(bytes),
         Kind::Identity => value::<Identity>(bytes),
-        Kind::Command => value::<Change>(bytes),
+        Kind::Command => command(bytes),
         Kind::Proposal => value::<Proposal>(bytes),
         Kind::Applied => value::<Applied>(bytes),
         Kind::Hello => value::<Hello>(bytes),
         Kind::Call => value::<Call<TokioEnv>>(bytes),
         Kind::Return => value::<Return<TokioEnv>>(bytes),
     }
+}
+
+fn command(bytes: &[u8]) {
+    let read = |bytes: &[u8]| match Instruction::<State>::decode(bytes) {
+        Ok(Instruction::Command(submission)) => Some(submission),
+        _ => None,
+    };
+    let Some(submission) = read(bytes) else { return };
+    let again = encode_command::<State>(&submission, State::VERSION).expect("it was read");
+    assert_eq!(read(&again), Some(submission));
 }
 
 fn state(bytes: &[u8]) {

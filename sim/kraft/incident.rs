@@ -54,14 +54,14 @@ pub(super) fn has_kafka() -> bool {
 }
 
 fn turns_kafka_on(command: &yakt_cluster::recovery::report::RecordedCommand) -> bool {
-    use yakt_metadata::Command::{Enable, Found, Switch};
+    use yakt_metadata::Command::{Found, Switch};
     let proposal = yakt_base::machine::Proposal {
         clock: command.time,
         key: None,
         command: Some(command.bytes.clone()),
     };
     let content = inspect::Proposed::of(&proposal);
-    matches!(content, Ok(inspect::Proposed::Kafka(Enable { .. } | Found { .. } | Switch { .. })))
+    matches!(content, Ok(inspect::Proposed::Plain(Found { .. } | Switch { .. })))
 }
 
 /// A write that Kafka mode accepts in every phase. It takes no offset, so it changes no broker's epoch.

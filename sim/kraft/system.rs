@@ -7,7 +7,7 @@ use yakt_base::machine::{Inspect, Timestamp, Version};
 use yakt_cluster::node::{NodeId, NodeOptions};
 use yakt_cluster::raft::{LogEntry, Payload, Reply};
 use yakt_controller::kafka::inspect::Proposed;
-use yakt_metadata::{Command as KafkaChange, State};
+use yakt_metadata::{Command, State};
 use yakt_sim_engine::check::judge::{Judge, machine};
 use yakt_sim_engine::cluster::Cluster;
 use yakt_sim_engine::cluster::service::{Pinned, Server, Service};
@@ -170,9 +170,10 @@ impl Service for MetadataService {
     fn describe(&self, entry: &LogEntry, reply: &Reply) -> String {
         let change = match &entry.payload {
             Payload::Normal(proposal) => match Proposed::of(&proposal.0) {
-                Ok(Proposed::Plain(change)) => Some(format!("{change:?}")),
-                Ok(Proposed::Kafka(KafkaChange::Job(change))) => Some(format!("{change:?}")),
-                _ => None,
+                // A step of a switch may contain thousands of records.
+                Ok(Proposed::Plain(Command::Switch { .. })) | Err(_) => None,
+                Ok(Proposed::Plain(Command::Job(change))) => Some(format!("{change:?}")),
+                Ok(content) => content.command().map(|command| format!("{command:?}")),
             },
             _ => None,
         };

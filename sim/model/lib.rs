@@ -14,10 +14,7 @@ use serde_json::{Value, json};
 use yakt_base::machine::{IdempotencyKey, Proposal, Timestamp};
 use yakt_controller::kafka::inspect::Proposed;
 use yakt_controller::kafka::protocol::records::{LogRecord, NoOpRecord};
-use yakt_metadata::{
-    BrokerRef, Change, Command as KafkaChange, ElectLeaders, Election, ElectionCause, JobChange,
-    Uuid,
-};
+use yakt_metadata::{BrokerRef, Command, ElectLeaders, Election, ElectionCause, JobChange, Uuid};
 
 use self::brokers::Broker;
 use self::features::Feature;
@@ -45,6 +42,7 @@ mod minimum;
 mod partitions;
 mod placement;
 mod repair;
+mod reply;
 mod settings;
 mod spelling;
 mod start;
@@ -68,15 +66,15 @@ pub enum Route {
     Forwarded,
 }
 
-/// A command with all its values.
+/// An entry of the log, with all its values.
 #[derive(Clone, Debug)]
-pub struct Command {
+pub struct Input {
     pub clock: Timestamp,
     pub key: Option<IdempotencyKey>,
     pub content: Proposed,
 }
 
-impl Command {
+impl Input {
     /// `None` if the command needs a later version of the machine than `active`.
     pub fn proposal(&self, active: u32) -> Option<Proposal> {
         let mut proposal = Proposal::tick(self.clock);
@@ -86,24 +84,16 @@ impl Command {
     }
 }
 
-/// The plain command in `content`, if it has one.
-pub const fn change_in(content: &Proposed) -> Option<&Change> {
-    match content {
-        Proposed::Plain(change) | Proposed::Kafka(KafkaChange::Trusted(change)) => Some(change),
-        _ => None,
-    }
-}
-
 /// The election that an operator has asked for, if a node has answered it with the choices in `content`.
-pub fn election_behind(content: &Proposed) -> Option<Change> {
-    let Proposed::Kafka(KafkaChange::InstallLeaders(chosen)) = content else { return None };
+pub fn election_behind(content: &Proposed) -> Option<Command> {
+    let Proposed::Plain(Command::InstallLeaders(chosen)) = content else { return None };
     let ElectionCause::Request(partitions) = chosen.cause.clone() else { return None };
-    Some(Change::ElectLeaders(ElectLeaders { partitions, election: Election::Unclean }))
+    Some(Command::ElectLeaders(ElectLeaders { partitions, election: Election::Unclean }))
 }
 
 /// The command about jobs in `content`, if it has one.
 pub const fn job_change_in(content: &Proposed) -> Option<&JobChange> {
-    if let Proposed::Kafka(KafkaChange::Job(change)) = content { Some(change) } else { None }
+    if let Proposed::Plain(Command::Job(change)) = content { Some(change) } else { None }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -169,12 +159,12 @@ pub fn micros(seconds: &Value) -> Option<u64> {
 impl Model {
     /// Applies a command. The model does not place replicas itself. It takes the replicas of new
     /// partitions from `placed`, and judges them.
-    pub fn apply(&mut self, command: &Command, placed: &Placed) -> Answer {
+    pub fn apply(&mut self, command: &Input, placed: &Placed) -> Answer {
         self.once(command, |model| model.run_and_judge(&command.content, placed))
     }
 
     /// Calls `run` at the time of `command`, unless its key has an answer.
-    fn once(&mut self, command: &Command, run: impl FnOnce(&mut Self) -> Answer) -> Answer {
+    fn once(&mut self, command: &Input, run: impl FnOnce(&mut Self) -> Answer) -> Answer {
         let clock = command.clock.micros();
         self.now = if clock > self.now && clock <= CLOCK_MAX { clock } else { self.now + 1 };
         (self.batch, self.fetched, self.misplaced) = (vec![], vec![], None);
@@ -211,7 +201,7 @@ impl Model {
     }
 
     /// The answer that `change` would get. Changes nothing.
-    pub fn preview(&mut self, change: &Change) -> Answer {
+    pub fn preview(&mut self, change: &Command) -> Answer {
         self.copy().run(&Proposed::Plain(change.clone()), &Placed::new())
     }
 
@@ -230,8 +220,8 @@ impl Model {
             Proposed::Tick => Ok(None),
             _ if self.lacks_control_for(content) => Err("not_in_control"),
             Proposed::Plain(change) if self.would_harm_kafka(change) => Err("harms_kafka"),
-            Proposed::Plain(change) => self.change(change, placed),
-            Proposed::Kafka(change) => self.change_for_kafka(change, placed),
+            Proposed::Trusted(_) if self.kafka.is_none() => Err("kafka_mode_off"),
+            Proposed::Plain(change) | Proposed::Trusted(change) => self.change(change, placed),
             Proposed::Resume => {
                 self.resume();
                 Ok(None)
@@ -246,28 +236,6 @@ impl Model {
         self.records += 1;
         self.batch.push(record.clone());
         record
-    }
-
-    fn change(&mut self, change: &Change, placed: &Placed) -> Answer {
-        match change {
-            Change::RegisterBroker(change) => self.register(change, None),
-            Change::UpdateBroker(change) => self.update(change),
-            Change::UnregisterBroker(change) => self.unregister(change),
-            Change::FenceBroker(session) => self.fence(*session),
-            Change::UnfenceBroker(session) => self.unfence(*session),
-            Change::BeginShutdown(session) => self.begin_shutdown(*session),
-            Change::CreateTopic(change) => self.create_topic(change, placed),
-            Change::CreatePartitions(change) => self.create_partitions(change, placed),
-            Change::DeleteTopic(change) => self.delete_topic(change.topic),
-            Change::CreatePartition(change) => self.create_partition(change),
-            Change::AlterPartition(change) => self.alter_partition(change),
-            Change::ElectLeaders(change) => self.elect_leaders(change),
-            Change::ReassignPartition(change) => self.reassign(change),
-            Change::RegisterProducer(change) => self.register_producer(change),
-            Change::AllocateProducerIds(change) => self.allocate(change.broker),
-            Change::AlterConfigs(change) => self.alter_configs(change),
-            Change::UpdateFeature(change) => self.update_feature(change),
-        }
     }
 
     pub fn broker(&self, broker: &BrokerRef) -> Option<Value> {

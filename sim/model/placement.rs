@@ -3,22 +3,22 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use yakt_metadata::{Change, CreatePartitions, CreateTopic, Layout, PartitionId, State, Uuid};
+use yakt_metadata::{Command, CreatePartitions, CreateTopic, Layout, PartitionId, State, Uuid};
 
 use super::brokers::Broker;
-use super::{Command, Model, change_in};
+use super::{Input, Model};
 
 /// The replicas of a topic's partitions, by partition number.
 pub type Placed = BTreeMap<u32, Vec<u32>>;
 
 /// The placement that the cluster chose for `command`. `after` is its state after the command.
-pub fn placed(command: &Command, after: &State) -> Placed {
+pub fn placed(command: &Input, after: &State) -> Placed {
     let Some(
-        Change::CreateTopic(CreateTopic {
+        Command::CreateTopic(CreateTopic {
             uuid: topic, layout: Some(Layout::Counts { .. }), ..
         })
-        | Change::CreatePartitions(CreatePartitions { topic, assignments: None, .. }),
-    ) = change_in(&command.content)
+        | Command::CreatePartitions(CreatePartitions { topic, assignments: None, .. }),
+    ) = command.content.command()
     else {
         return Placed::new();
     };

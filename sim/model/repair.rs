@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use yakt_base::machine::Timestamp;
 use yakt_controller::kafka::inspect::Proposed;
 use yakt_metadata::{
-    Change, ChosenLeader, ChosenLeaders, Command as KafkaChange, ElectLeaders, Election,
-    ElectionCause, Revival,
+    ChosenLeader, ChosenLeaders, Command, ElectLeaders, Election, ElectionCause, Revival,
 };
 
 use super::marks::FormerPlace;
@@ -66,8 +65,8 @@ impl Model {
 
     /// The commands that an unclean election may become, as far as its first record shows. `None` if
     /// `asked` needs no comparison of logs.
-    pub fn possible_choices(&self, asked: &Change) -> Option<Vec<Proposed>> {
-        let Change::ElectLeaders(ElectLeaders { partitions, election: Election::Unclean }) = asked
+    pub fn possible_choices(&self, asked: &Command) -> Option<Vec<Proposed>> {
+        let Command::ElectLeaders(ElectLeaders { partitions, election: Election::Unclean }) = asked
         else {
             return None;
         };
@@ -86,7 +85,7 @@ impl Model {
         let command = |choices| {
             let (cause, asked) =
                 (ElectionCause::Request(partitions.clone()), Timestamp::from_micros(self.now));
-            Proposed::Kafka(KafkaChange::InstallLeaders(ChosenLeaders { cause, asked, choices }))
+            Proposed::Plain(Command::InstallLeaders(ChosenLeaders { cause, asked, choices }))
         };
         self.compares_logs().then(|| all.into_iter().map(command).collect())
     }

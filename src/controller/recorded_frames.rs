@@ -7,22 +7,19 @@ use bytes::Bytes;
 use flate2::read::GzDecoder;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use yakt_base::author::Author;
-use yakt_base::codec::Parts;
-use yakt_base::machine::command::{
-    Instruction, Label, decode_extension, encode_command, encode_extension, encode_tokens,
-};
+use yakt_base::machine::Version;
+use yakt_base::machine::command::{Instruction, encode_command, encode_tokens};
 use yakt_base::machine::tokens::{Checks, TokenChange};
-use yakt_base::machine::{Extension, Version};
 use yakt_cluster::env::TokioEnv;
 use yakt_cluster::raft::Payload;
 use yakt_cluster::raft::network::frame;
 use yakt_cluster::raft::network::message::{Call, Hello, Request, Return};
-use yakt_metadata::{
-    BrokerId, Command, ElectionRule, Finding, Incarnation, RecordOffset, Signed, State,
-};
+use yakt_metadata::{BrokerId, Command, ElectionRule, Finding, Incarnation, RecordOffset, State};
 
 const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/formats");
+
+/// The start of the only command that is read, but no longer written.
+const ENABLE: [u8; 4] = [5, 4, 2, 0];
 
 /// One example of each variant that the last release lacks.
 fn unreleased() -> (Vec<Command>, Vec<TokenChange>) {
@@ -97,17 +94,6 @@ fn commands(frames: &str) -> Vec<Bytes> {
     commands.collect()
 }
 
-/// The `T` after the label of `command`.
-fn content<T: DeserializeOwned>(command: &[u8]) -> T {
-    Parts::of_format(command[0], command).unwrap().take::<(Label, T)>().unwrap().1
-}
-
-/// Reads `command` in the form of the version in its label, as a node does.
-fn extension(command: &[u8]) -> (Command, Option<Author>) {
-    let Some(Label::Extension(version)) = Label::of(command) else { panic!("no extension") };
-    decode_extension(version, command, Command::read).unwrap()
-}
-
 /// Checks that `examples` has every variant of `T`. serde lists them when it meets another one.
 fn assert_complete<T: DeserializeOwned + Debug>(examples: &[T]) {
     let refusal = serde_json::from_str::<T>("\"?\"").unwrap_err().to_string();
@@ -122,13 +108,11 @@ fn every_recorded_frame_and_command_keeps_its_bytes_and_its_version() {
     for (version, frames) in releases() {
         for bytes in commands(&frames) {
             let again = match Instruction::<State>::decode(&bytes).unwrap() {
-                Instruction::Command(change) => encode_command::<State>(&change, version.machine),
-                Instruction::Extension(_) => match extension(&bytes) {
-                    (change, None) => encode_extension::<State>(&change, version.machine),
-                    (change, Some(author)) => {
-                        encode_extension::<State>(&Signed(change, author), version.machine)
-                    }
-                },
+                Instruction::Command(it) if bytes.starts_with(&ENABLE) => {
+                    assert!(matches!(it.command, Command::Found { level: None, .. }), "{it:?}");
+                    continue;
+                }
+                Instruction::Command(it) => encode_command::<State>(&it, version.machine),
                 Instruction::Tokens(change) => {
                     assert!(change.format() <= version.format);
                     Ok(encode_tokens(&change))
@@ -145,16 +129,16 @@ fn every_recorded_frame_and_command_keeps_its_bytes_and_its_version() {
 #[test]
 fn a_command_that_the_last_release_lacks_needs_a_later_version() {
     let (closed, frames) = releases().pop().unwrap();
-    let (mut kafka, mut tokens) = unreleased();
-    assert!(kafka.iter().all(|change| change.version() > closed.machine));
+    let (mut changes, mut tokens) = unreleased();
+    assert!(changes.iter().all(|change| change.version() > closed.machine));
     assert!(tokens.iter().all(|change| change.format() > closed.format));
     for bytes in commands(&frames) {
-        match Label::of(&bytes) {
-            Some(Label::Extension(_)) => kafka.push(extension(&bytes).0),
-            Some(Label::Tokens) => tokens.push(content(&bytes)),
+        match Instruction::<State>::decode(&bytes).unwrap() {
+            Instruction::Command(it) => changes.push(it.command),
+            Instruction::Tokens(change) => tokens.push(change),
             _ => {}
         }
     }
-    assert_complete(&kafka);
+    assert_complete(&changes);
     assert_complete(&tokens);
 }

@@ -15,23 +15,23 @@
 //! ```
 //!
 //! 1. `decide` compares the command with the state. The result is a `Rejection`, or a reply and
-//!    a list of entries. A bare `Change` has the effect of `Command::Plain`.
+//!    a list of entries.
 //! 2. The state replays each entry. Every change of the state is described by an entry.
-//! 3. The inner types are private, and can grow. Callers get replies and entries as [`Record`]s.
+//! 3. The inner types are private, and can grow. Callers get the objects as [`Record`]s.
 //!
 //! Records have consecutive offsets. Only a restore, a recovery and the start of `KafkaMode` leave
 //! a gap. The records of one command are a `Batch`.
 //!
 //! ```
-//! # use yakt_metadata::{Change, CreateTopic, State, Uuid};
+//! # use yakt_metadata::{Command, CreateTopic, State, Uuid};
 //! # use yakt_base::machine::{Machine, Timestamp};
 //! let mut state = State::new();
 //! let topic = CreateTopic::empty(Uuid::from_u128(1), "orders".parse()?);
-//! let answer = state.apply(Timestamp::from_micros(1), &Change::CreateTopic(topic));
+//! let reply = state.apply(Timestamp::from_micros(1), &Command::CreateTopic(topic).into());
 //!
 //! let batch = state.batches_from(Default::default()).and_then(|mut batches| batches.next());
 //! let records = batch.map(|batch| batch.into_records().collect());
-//! assert_eq!(records, answer.ok().map(|record| vec![record]));
+//! assert_eq!(records, reply.ok().map(|reply| Vec::from_iter(reply.into_record())));
 //! # Ok::<(), yakt_metadata::InvalidValue>(())
 //! ```
 //!
@@ -43,13 +43,14 @@
 //! |---|---|
 //! | `redact` | the state, the commands and the history without secrets |
 //! | `machine` | the implementation of `Machine` |
+//! | `stored` | the bytes of commands and replies |
 //! | `size` | the size of the state, for the quota |
 //! | `view` | snapshots, diffs, lists, and batches for watchers |
 //! | `decide` | the rules by which a command is accepted or refused |
 //! | `security` | the form and the meaning of ACLs, client quotas and SCRAM credentials |
 //! | `config`, `feature` | the tables of Kafka's configs and features, and the values in force |
 //! | `state` | the objects, their indexes, and the form of a snapshot |
-//! | `command`, `record`, `rejection` | the input and the outputs |
+//! | `command`, `record`, `rejection`, `reply` | the input and the outputs |
 //! | `random` | the pseudo-random numbers of a placement |
 //! | `value`, `limits` | checked values and their limits |
 //!
@@ -75,9 +76,11 @@ mod random;
 mod record;
 mod redact;
 mod rejection;
+mod reply;
 pub mod security;
 mod size;
 mod state;
+mod stored;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -86,15 +89,15 @@ mod view;
 pub use uuid::Uuid;
 
 pub use self::command::{
-    AllocateProducerIds, AlterConfigs, AlterPartition, BrokerChange, BrokerFile, Change,
-    ChosenLeader, ChosenLeaders, Claim, Command, ConfigChange, ConfigOperation, CreatePartition,
+    AllocateProducerIds, AlterConfigs, AlterPartition, BrokerChange, BrokerFile, ChosenLeader,
+    ChosenLeaders, Claim, Command, ConfigChange, ConfigOperation, CreatePartition,
     CreatePartitions, CreateTopic, DeleteTopic, DivergentFetch, ElectLeaders, Election,
     ElectionCause, ElectionRule, Fact, Fallbacks, Finding, Harm, HealChange, HealSettings,
     Incarnation, Inherited, IsrMember, JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace,
     JobScope, KafkaResource, KafkaVoter, Layout, LeaderChoice, LogEnd, Original, Parcel,
     PartitionChange, Piece, Position, ReassignPartition, RegisterBroker, RegisterProducer,
-    ReplicaDirectory, Revival, ScopedGoal, Session, Signed, Switch, TokenPeriod, UnregisterBroker,
-    UpdateBroker, UpdateFeature,
+    ReplicaDirectory, Revival, ScopedGoal, Session, Submission, Switch, TokenPeriod,
+    UnregisterBroker, UpdateBroker, UpdateFeature,
 };
 pub use self::config::{
     ConfigDefinition, ConfigDescription, ConfigSource, ConfigType, check_metrics_request,
@@ -102,7 +105,6 @@ pub use self::config::{
 };
 pub use self::feature::{ELR_VERSION, FEATURES, KRAFT_VERSION, METADATA_VERSION, level};
 pub use self::guard_rails::{GuardRails, GuardRailsChange, is_internal};
-pub use self::machine::Outcome;
 pub use self::record::{
     Acl, ClientConfig, ClientResource, ConfigRecord, DelegationToken, FeatureLevelRecord, Fields,
     KafkaController, PartitionRange, PartitionRecord, ProducerIdBlockRecord, ProducerIdsRecord,
@@ -111,6 +113,7 @@ pub use self::record::{
     Stamped, TopicRecord,
 };
 pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
+pub use self::reply::{Outcome, Reply};
 #[cfg(feature = "inspect")]
 pub use self::state::bookkeeping::{Bookkeeping, KeptHealing, KeptJob};
 pub use self::state::history::{Action, Kind};

@@ -4,23 +4,18 @@
 //! of a config stays only if Kafka defines the config, and not as a password. The matches here name
 //! every variant, so a new command or record does not compile before it has its rule.
 
-use std::fmt::Debug;
-
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 use yakt_base::access::Secret;
 use yakt_base::machine::Machine;
-use yakt_base::machine::command::{
-    Label, decode, decode_extension, encode_command, encode_extension,
-};
 use yakt_base::redact::{HIDDEN, Redaction, Redactor, without_credentials};
 
 use super::config::is_plain;
 use super::state::Concealer;
 use super::{
-    Change, ClientConfig, Command, ConfigChange, ConfigOperation, ConfigRecord, ConfigResource,
+    ClientConfig, Command, ConfigChange, ConfigOperation, ConfigRecord, ConfigResource,
     ConfigValue, DelegationToken, Fact, Fallbacks, HistoryPage, HistoryQuery, KafkaResource, Kind,
-    Piece, ResourceType, ScramKeys, SecurityRecord, Signed, State, Switch,
+    Piece, ResourceType, ScramKeys, SecurityRecord, State, Switch, stored,
 };
 
 /// The configs of groups and of client metrics whose values are words, by the ends of their names.
@@ -32,24 +27,16 @@ impl Redaction<Self> for State {
     }
 
     fn command(bytes: &Bytes, redactor: &mut Redactor) -> Result<(Bytes, String), String> {
-        let mut secrets = Secrets(redactor);
-        let text = |command: &dyn Debug| format!("{command:?}");
-        let (encoded, text) = if let Some(Label::Extension(version)) = Label::of(bytes) {
-            let read = decode_extension(version, bytes, Command::read);
-            let (mut command, author) = read.map_err(|error| error.to_string())?;
-            secrets.command(&mut command);
-            match author {
-                Some(author) => (
-                    encode_extension::<Self>(&Signed(&command, &author), version),
-                    format!("{command:?} by {:?}", author.name),
-                ),
-                None => (encode_extension::<Self>(&command, version), text(&command)),
-            }
-        } else {
-            let mut change = decode::<Self, Change>(bytes).map_err(|error| error.to_string())?;
-            secrets.change(&mut change);
-            (encode_command::<Self>(&change, Self::VERSION), text(&change))
-        };
+        let original = stored::decode(bytes).map_err(|error| error.to_string())?;
+        let mut clean = original.clone();
+        Secrets(redactor).command(&mut clean.command);
+        let author = clean.author.as_ref().map(|it| format!(" by {:?}", it.name));
+        let text = format!("{:?}{}", clean.command, author.unwrap_or_default());
+        // A command without a secret keeps the form of its version.
+        if clean == original {
+            return Ok((bytes.clone(), text));
+        }
+        let encoded = stored::encode(&clean, Self::VERSION);
         Ok((encoded.map_err(|unfit| format!("it cannot be encoded: {unfit:?}"))?, text))
     }
 }
@@ -140,38 +127,16 @@ impl Secrets<'_> {
         *id = format!("token-{:010x}", xxh3_64(id.as_bytes()) >> 24);
     }
 
-    fn change(&mut self, change: &mut Change) {
-        use Change as C;
-        match change {
+    fn command(&mut self, command: &mut Command) {
+        use Command as C;
+        match command {
             C::AlterConfigs(it) => self.changes(Some(type_of(&it.resource)), &mut it.changes),
             C::CreateTopic(it) => {
                 for (name, value) in &mut it.configs {
                     self.value(Some(ResourceType::Topic), name.as_str(), value);
                 }
             }
-            C::RegisterBroker(_)
-            | C::UpdateBroker(_)
-            | C::UnregisterBroker(_)
-            | C::CreatePartition(_)
-            | C::RegisterProducer(_)
-            | C::FenceBroker(_)
-            | C::UnfenceBroker(_)
-            | C::BeginShutdown(_)
-            | C::AlterPartition(_)
-            | C::ElectLeaders(_)
-            | C::ReassignPartition(_)
-            | C::CreatePartitions(_)
-            | C::DeleteTopic(_)
-            | C::AllocateProducerIds(_)
-            | C::UpdateFeature(_) => {}
-        }
-    }
-
-    fn command(&mut self, command: &mut Command) {
-        use Command as C;
-        match command {
-            C::Plain(change) | C::Trusted(change) => self.change(change),
-            C::AlterConfigs { resource, changes, .. }
+            C::AlterKafkaConfigs { resource, changes, .. }
             | C::ForwardConfigs { resource, changes, .. } => {
                 let owner = match resource {
                     KafkaResource::Cluster(resource) => Some(type_of(resource)),
@@ -186,7 +151,21 @@ impl Secrets<'_> {
             C::AlterToken { id, .. } => self.token_id(id),
             C::NoteSettings(settings) => self.fallbacks(settings),
             C::Switch { step, .. } => self.switch(step),
-            C::Enable { .. }
+            C::RegisterBroker(_)
+            | C::UpdateBroker(_)
+            | C::UnregisterBroker(_)
+            | C::CreatePartition(_)
+            | C::RegisterProducer(_)
+            | C::FenceBroker(_)
+            | C::UnfenceBroker(_)
+            | C::BeginShutdown(_)
+            | C::AlterPartition(_)
+            | C::ElectLeaders(_)
+            | C::ReassignPartition(_)
+            | C::CreatePartitions(_)
+            | C::DeleteTopic(_)
+            | C::AllocateProducerIds(_)
+            | C::UpdateFeature(_)
             | C::Announce(_)
             | C::Retire(_)
             | C::FailDirectories { .. }

@@ -14,9 +14,9 @@ use super::config::{config_definition, edit_list};
 use super::limits::{PARTITIONS_CREATED_MAX, REPLICAS_MAX};
 use super::state::State;
 use super::{
-    Acl, AlterConfigs, BrokerRef, BrokerStatus, Change, Command, ConfigChange, ConfigName,
-    ConfigOperation, ConfigRecord, ConfigResource, ConfigValue, CreatePartitions, CreateTopic,
-    FeatureName, KafkaResource, Layout, Listener, PartitionId, PartitionRecord, ReassignPartition,
+    Acl, AlterConfigs, BrokerRef, BrokerStatus, Command, ConfigChange, ConfigName, ConfigOperation,
+    ConfigRecord, ConfigResource, ConfigValue, CreatePartitions, CreateTopic, FeatureName,
+    KafkaResource, Layout, Listener, PartitionId, PartitionRecord, ReassignPartition,
     RegisterBroker, RegisterBrokerRecord, SecurityRecord, UpdateBroker, Uuid,
 };
 
@@ -120,10 +120,25 @@ impl State {
     pub(super) fn estimated_growth(&self, command: &Command) -> usize {
         let security = self.kafka().map(|kafka| &kafka.security);
         match command {
-            Command::Plain(change) | Command::Trusted(change) => self.change_growth(change),
-            Command::Register { broker, .. } => self.registration_growth(broker),
-            Command::ReassignEqually(reassign) => self.reassignment_growth(reassign),
-            Command::AlterConfigs { resource, changes, is_whole }
+            Command::RegisterBroker(broker) | Command::Register { broker, .. } => {
+                self.registration_growth(broker)
+            }
+            Command::UpdateBroker(update) => self.update_growth(update),
+            Command::CreateTopic(topic) => self.topic_growth(topic),
+            Command::CreatePartitions(more) => self.partitions_growth(more),
+            Command::CreatePartition(partition) => {
+                let moves = !partition.adding.is_empty() || !partition.removing.is_empty();
+                partitions_bytes(1, partition.replicas.len())
+                    + usize::from(moves) * REASSIGNMENT_BYTES
+            }
+            Command::ReassignPartition(reassign) | Command::ReassignEqually(reassign) => {
+                self.reassignment_growth(reassign)
+            }
+            Command::RegisterProducer(_) => PRODUCER_BYTES,
+            Command::AlterConfigs(AlterConfigs { resource, changes }) => {
+                self.configs_growth(&KafkaResource::Cluster(resource.clone()), changes, false)
+            }
+            Command::AlterKafkaConfigs { resource, changes, is_whole }
             | Command::ForwardConfigs { resource, changes, is_whole } => {
                 self.configs_growth(resource, changes, *is_whole)
             }
@@ -160,7 +175,16 @@ impl State {
                     self.kafka().is_some_and(|kafka| kafka.registered.contains_key(&it.id));
                 if is_known { 0 } else { SecurityRecord::bytes_of(it) }
             }
-            Command::Cordon { .. }
+            Command::UnregisterBroker(_)
+            | Command::DeleteTopic(_)
+            | Command::FenceBroker(_)
+            | Command::UnfenceBroker(_)
+            | Command::BeginShutdown(_)
+            | Command::AlterPartition(_)
+            | Command::ElectLeaders(_)
+            | Command::AllocateProducerIds(_)
+            | Command::UpdateFeature(_)
+            | Command::Cordon { .. }
             | Command::Repair(_)
             | Command::InstallLeaders(_)
             | Command::NoteDivergence(..)
@@ -180,42 +204,12 @@ impl State {
             | Command::DismissBroker(_)
             | Command::AlterGuardRails(_)
             | Command::Switch { .. }
-            | Command::Enable { .. }
             | Command::Found { .. }
             | Command::Announce(_)
             | Command::Retire(_)
             | Command::FailDirectories { .. }
             | Command::AssignDirectories { .. }
             | Command::UpdateFeatures(_) => 0,
-        }
-    }
-
-    /// Like [`estimated_growth`](Self::estimated_growth), for a bare change.
-    pub(super) fn change_growth(&self, change: &Change) -> usize {
-        match change {
-            Change::RegisterBroker(broker) => self.registration_growth(broker),
-            Change::UpdateBroker(update) => self.update_growth(update),
-            Change::CreateTopic(topic) => self.topic_growth(topic),
-            Change::CreatePartitions(more) => self.partitions_growth(more),
-            Change::CreatePartition(partition) => {
-                let moves = !partition.adding.is_empty() || !partition.removing.is_empty();
-                partitions_bytes(1, partition.replicas.len())
-                    + usize::from(moves) * REASSIGNMENT_BYTES
-            }
-            Change::ReassignPartition(reassign) => self.reassignment_growth(reassign),
-            Change::RegisterProducer(_) => PRODUCER_BYTES,
-            Change::AlterConfigs(AlterConfigs { resource, changes }) => {
-                self.configs_growth(&KafkaResource::Cluster(resource.clone()), changes, false)
-            }
-            Change::UnregisterBroker(_)
-            | Change::DeleteTopic(_)
-            | Change::FenceBroker(_)
-            | Change::UnfenceBroker(_)
-            | Change::BeginShutdown(_)
-            | Change::AlterPartition(_)
-            | Change::ElectLeaders(_)
-            | Change::AllocateProducerIds(_)
-            | Change::UpdateFeature(_) => 0,
         }
     }
 
@@ -345,7 +339,7 @@ mod tests {
     use yakt_base::machine::{Machine, QUOTA_BYTES, Timestamp};
 
     use super::*;
-    use crate::{BrokerId, Change, DeleteTopic, RackId, RegisterProducer, SecurityProtocol};
+    use crate::{BrokerId, Command, DeleteTopic, RackId, RegisterProducer, SecurityProtocol};
 
     const TOPIC: Uuid = Uuid::from_u128(100);
 
@@ -353,8 +347,8 @@ mod tests {
         BrokerId::try_from(id).unwrap().into()
     }
 
-    fn register(id: u32) -> Change {
-        Change::RegisterBroker(RegisterBroker {
+    fn register(id: u32) -> Command {
+        Command::RegisterBroker(RegisterBroker {
             uuid: Uuid::from_u128(id.into()),
             broker_id: BrokerId::try_from(id).unwrap(),
             host: "broker".parse().unwrap(),
@@ -365,17 +359,17 @@ mod tests {
         })
     }
 
-    fn update(status: Option<BrokerStatus>) -> Change {
+    fn update(status: Option<BrokerStatus>) -> Command {
         let (host, port, security_protocol, epoch) = (None, None, None, None);
         let broker = broker(1);
-        Change::UpdateBroker(UpdateBroker { broker, host, port, security_protocol, status, epoch })
+        Command::UpdateBroker(UpdateBroker { broker, host, port, security_protocol, status, epoch })
     }
 
-    fn create(partitions: u32, replicas: u16) -> Change {
+    fn create(partitions: u32, replicas: u16) -> Command {
         let (partitions, replication_factor) = (Some(partitions), Some(replicas));
         let layout = Some(Layout::Counts { partitions, replication_factor, seed: 0 });
         let configs = vec![("retention.ms".parse().unwrap(), "1000".parse().unwrap())];
-        Change::CreateTopic(CreateTopic {
+        Command::CreateTopic(CreateTopic {
             uuid: TOPIC,
             name: "t".parse().unwrap(),
             layout,
@@ -383,23 +377,23 @@ mod tests {
         })
     }
 
-    fn alter(name: &str, operation: ConfigOperation) -> Change {
+    fn alter(name: &str, operation: ConfigOperation) -> Command {
         let changes = vec![ConfigChange { name: name.parse().unwrap(), operation }];
         let resource = ConfigResource::Topic("t".parse().unwrap());
-        Change::AlterConfigs(AlterConfigs { resource, changes })
+        Command::AlterConfigs(AlterConfigs { resource, changes })
     }
 
     /// Applies `change`. Returns the declared growth, and the sizes before and after.
-    fn apply(state: &mut State, change: &Change) -> [usize; 3] {
-        let (growth, before) = (state.change_growth(change), state.estimated_bytes());
+    fn apply(state: &mut State, change: &Command) -> [usize; 3] {
+        let (growth, before) = (state.estimated_growth(change), state.estimated_bytes());
         let now = Timestamp::from_micros(state.last_change().micros() + 1);
-        state.apply(now, change).unwrap();
+        state.apply(now, &change.clone().into()).unwrap();
         [growth, before, state.estimated_bytes()]
     }
 
     #[test]
     fn ten_million_partitions_fit_into_the_default_quota() {
-        let topics = 100_000 * State::new().change_growth(&create(100, 3));
+        let topics = 100_000 * State::new().estimated_growth(&create(100, 3));
         assert!((topics as u64) < QUOTA_BYTES, "{topics}");
     }
 
@@ -409,18 +403,18 @@ mod tests {
         let changes = (1..=7).map(register).chain([
             update(None),
             create(20, 6),
-            Change::CreatePartitions(CreatePartitions {
+            Command::CreatePartitions(CreatePartitions {
                 topic,
                 count: 30,
                 assignments: None,
                 seed: 0,
             }),
-            Change::ReassignPartition(ReassignPartition {
+            Command::ReassignPartition(ReassignPartition {
                 topic,
                 partition_id,
                 replicas: Some((1..=7).map(broker).collect()),
             }),
-            Change::RegisterProducer(RegisterProducer { broker: broker(1), producer_id: None }),
+            Command::RegisterProducer(RegisterProducer { broker: broker(1), producer_id: None }),
             alter("segment.ms", ConfigOperation::Set("1000000".parse().unwrap())),
             alter("cleanup.policy", ConfigOperation::Append("compact".parse().unwrap())),
         ]);
@@ -439,7 +433,7 @@ mod tests {
         for change in [
             alter("retention.ms", ConfigOperation::Set("999".parse().unwrap())),
             alter("retention.ms", ConfigOperation::Delete),
-            Change::DeleteTopic(DeleteTopic { topic: TOPIC }),
+            Command::DeleteTopic(DeleteTopic { topic: TOPIC }),
         ] {
             let [growth, before, after] = apply(&mut state, &change);
             assert!(growth == 0 && after < before, "{change:?}");

@@ -4,15 +4,12 @@ use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
 use serde_json::json;
-use yakt_base::machine::Proposal;
-use yakt_base::machine::command::{Label, decode_extension};
 use yakt_cli::recovery::inspect::{Args, Found};
-use yakt_cli::recovery::json::Json;
-use yakt_cli::recovery::{Extension, about, date, dump, named};
+use yakt_cli::recovery::{Extension, about, date, named};
 use yakt_cli::{Failure, print};
 use yakt_controller::kafka::KafkaOptions;
 use yakt_controller::kafka::folder::{Controller, Part, Rescue};
-use yakt_metadata::{Audience, Command, SnapshotKind, State};
+use yakt_metadata::{Audience, SnapshotKind, State};
 
 use super::{Yakt, folder};
 
@@ -36,17 +33,6 @@ impl Extension for Yakt {
 
     // Any config of a broker may be a secret.
     const SECRETS: &[&str] = &["Secret", "ConfigValue", "Piece", "ScramKeys"];
-
-    fn show_entry(proposal: &Proposal, json: Json) -> Result<(&'static str, String), Failure> {
-        let bytes = proposal.command.as_deref().unwrap_or_default();
-        let Some(Label::Extension(version)) = Label::of(bytes) else {
-            return dump::show_entry::<State>(proposal, json);
-        };
-        Ok(match decode_extension(version, bytes, Command::read)?.0 {
-            Command::Plain(change) => ("command", json.of(&change)?),
-            change => ("command", json.of(&change)?),
-        })
-    }
 
     fn advice(state: &State) -> Option<&'static str> {
         Some(match Part::after_restore(state)? {

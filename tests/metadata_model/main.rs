@@ -14,7 +14,7 @@ use proptest::prelude::*;
 use proptest::test_runner::FileFailurePersistence;
 use yakt::machine::{Applied, Proposal};
 use yakt_base::codec::decode_versioned;
-use yakt_metadata::Change;
+use yakt_metadata::Command;
 
 use crate::draw::{job_steps, kafka_steps, steps};
 use crate::pair::plan::Step;
@@ -99,7 +99,7 @@ proptest! {
         let _ = Metadata::decode(&bytes);
         bytes.insert(0, yakt_base::codec::FORMAT_VERSION);
         let _ = Metadata::decode(&bytes);
-        let _ = decode_versioned::<Change>(&bytes);
+        let _ = decode_versioned::<Command>(&bytes);
         let _ = decode_versioned::<Proposal>(&bytes);
         let _ = decode_versioned::<Applied>(&bytes);
     }

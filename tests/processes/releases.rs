@@ -101,24 +101,27 @@ fn three_directories_of_format_1_open_whole_and_reach_the_same_state() {
 #[ignore = "tier 2"]
 fn a_directory_of_format_1_keeps_its_idempotency_keys() {
     use yakt::machine::{IdempotencyKey, Proposal};
-    use yakt_metadata::{Change, CreateTopic, State};
+    use yakt_metadata::{Command, CreateTopic, State};
 
     let directory = crate::scratch::Directory::new(crate::scratch_dir());
     unpack("1/node-1", directory.path()).expect("the directory");
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
     let read = yakt::recovery::Survivor::read(&yakt::env::TokioEnv, directory.path());
     let mut state = runtime.block_on(read).expect("intact").state::<State>().expect("the metadata");
-    let other = Change::CreateTopic(CreateTopic::empty(
+    let other = Command::CreateTopic(CreateTopic::empty(
         uuid::Uuid::max(),
         "other".parse().expect("a name"),
-    ));
+    ))
+    .into();
     for asked in answers("1")["keyed"].as_array().expect("a list") {
         let request = format!("{}\n{}", asked["path"].as_str().expect("a path"), asked["body"]);
         let fingerprint = xxhash_rust::xxh3::xxh3_64(request.as_bytes());
         let key = IdempotencyKey::new(asked["key"].as_str().expect("a key"), fingerprint).ok();
         let applied = state.apply(&Proposal::new::<State>(state.last_stamp(), key, &other));
         match applied.and_then(|applied| applied.output::<State>()).expect("an output") {
-            Some(Ok(record)) => assert!(keeps(&json!(record), &asked["answer"]), "{asked}"),
+            Some(Ok(reply)) => {
+                assert!(keeps(&json!(reply.into_record()), &asked["answer"]), "{asked}");
+            }
             Some(Err(refusal)) => {
                 assert_eq!(refusal.code.as_str(), asked["answer"]["code"]);
                 assert_eq!(refusal.message, asked["answer"]["detail"]);

@@ -24,7 +24,7 @@ use yakt_cluster::raft::storage::{FILE_NAME, Identity, LogStore, OpenFiles, Snap
 use yakt_cluster::raft::{
     Ballot, EntryId, LogEntry, Membership, Payload, Peer, SharedProposal, SnapshotMeta, TypeConfig,
 };
-use yakt_metadata::{Change, CreateTopic, State};
+use yakt_metadata::{Command, CreateTopic, State};
 
 use self::disk::{Disk, Survivors};
 use self::env::DiskEnv;
@@ -423,9 +423,13 @@ impl Run {
         self.fresh += 1;
         let name = "n".repeat(usize::from(name.clamp(1, 249))).parse().expect("a legal name");
         let uuid = Uuid::from_u128(u128::from(self.fresh));
-        let change = Change::CreateTopic(CreateTopic::empty(uuid, name));
+        let change = Command::CreateTopic(CreateTopic::empty(uuid, name));
         let clock = Timestamp::from_micros(self.fresh);
-        Payload::Normal(SharedProposal(Arc::new(Proposal::new::<State>(clock, None, &change))))
+        Payload::Normal(SharedProposal(Arc::new(Proposal::new::<State>(
+            clock,
+            None,
+            &change.into(),
+        ))))
     }
 
     fn purge(

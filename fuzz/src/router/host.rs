@@ -17,7 +17,7 @@ use yakt::node::{NodeOptions, REQUEST_DEADLINE, RunError};
 use yakt_cluster::raft::config::RaftOptions;
 use yakt_controller::service::Node;
 use yakt_metadata::{
-    Change, CreatePartition, CreateTopic, FEATURES, RegisterBroker, RegisterProducer, Session,
+    Command, CreatePartition, CreateTopic, FEATURES, RegisterBroker, RegisterProducer, Session,
     UnregisterBroker,
 };
 
@@ -98,7 +98,7 @@ impl Host {
                 .await
                 .expect("a node that is alone becomes the leader");
             for change in contents() {
-                let output = node.propose(&change, None, REQUEST_DEADLINE).await;
+                let output = node.propose(&change.into(), None, REQUEST_DEADLINE).await;
                 output.expect("it leads").expect("the contents are legal");
             }
         });
@@ -178,9 +178,9 @@ fn mark(node: &Node<DiskEnv>) -> Mark {
 /// - Brokers 1 and 2 are alive, 3 is closed, and 5 is fenced. Their broker epochs are 0 to 3.
 /// - A topic has partitions 0 and 2 on brokers 1 and 2. Only partition 0 has its preferred leader.
 /// - One producer id is issued.
-fn contents() -> Vec<Change> {
+fn contents() -> Vec<Command> {
     let broker = |number: u32| {
-        Change::RegisterBroker(RegisterBroker {
+        Command::RegisterBroker(RegisterBroker {
             uuid: uuid(number),
             broker_id: number.try_into().expect("a legal id"),
             host: "host".parse().expect("a legal host"),
@@ -191,7 +191,7 @@ fn contents() -> Vec<Change> {
         })
     };
     let partition = |id: u32, leader| {
-        Change::CreatePartition(CreatePartition {
+        Command::CreatePartition(CreatePartition {
             topic: uuid(1),
             partition_id: id.try_into().expect("a legal id"),
             replicas: vec![uuid(1).into(), uuid(2).into()],
@@ -204,11 +204,11 @@ fn contents() -> Vec<Change> {
     let closed = UnregisterBroker { broker: uuid(BROKERS).into(), epoch: None };
     let mut changes: Vec<_> = (1..=BROKERS).chain([SESSION_BROKER]).map(broker).collect();
     changes.extend([
-        Change::UnregisterBroker(closed),
-        Change::CreateTopic(CreateTopic::empty(uuid(1), "topic".parse().expect("a legal name"))),
+        Command::UnregisterBroker(closed),
+        Command::CreateTopic(CreateTopic::empty(uuid(1), "topic".parse().expect("a legal name"))),
         partition(0, LeaderChoice::Preferred),
         partition(2, LeaderChoice::Broker(uuid(2).into())),
-        Change::RegisterProducer(RegisterProducer { broker: uuid(1).into(), producer_id: None }),
+        Command::RegisterProducer(RegisterProducer { broker: uuid(1).into(), producer_id: None }),
     ]);
     changes
 }

@@ -107,7 +107,7 @@ fn scanned(changes: &Changes) -> usize {
 #[cfg(test)]
 mod tests {
     use uuid::Uuid;
-    use yakt_metadata::{Change, CreateTopic, Deleted, DeletedBroker};
+    use yakt_metadata::{Command, CreateTopic, Deleted, DeletedBroker};
 
     use super::*;
 
@@ -161,7 +161,7 @@ mod tests {
             let mut state = Metadata::default();
             let name = name.parse().unwrap();
             let topic = CreateTopic::empty(Uuid::from_u128(1), name);
-            state.run(Timestamp::from_micros(5), &Change::CreateTopic(topic)).unwrap();
+            state.run(Timestamp::from_micros(5), &Command::CreateTopic(topic).into()).unwrap();
             state
         };
         assert_eq!(hash(&with("one"), since), hash(&with("one"), since));

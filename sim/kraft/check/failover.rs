@@ -229,7 +229,7 @@ fn check_leadership(
 mod tests {
     use yakt_base::machine::{Machine, Timestamp};
     use yakt_metadata::{
-        BrokerStatus, Change, CreatePartition, CreateTopic, LeaderChoice, LeaderEpoch,
+        BrokerStatus, Command, CreatePartition, CreateTopic, LeaderChoice, LeaderEpoch,
         PartitionEpoch, RackId, RegisterBroker, SecurityProtocol, UpdateBroker,
     };
 
@@ -253,6 +253,9 @@ mod tests {
             partition_epoch: epoch,
             leader_epoch: LeaderEpoch::ZERO,
             recovering: false,
+            eligible_leader_replicas: Vec::new(),
+            last_known_leader: None,
+            below_min_isr: false,
         }
     }
 
@@ -342,14 +345,13 @@ mod tests {
     }
 
     /// Applies `change` as the entry at `index`, and passes the new state to `check`.
-    #[expect(clippy::needless_pass_by_value, reason = "calls are shorter")]
-    fn apply(state: &mut State, check: &mut FailoverCheck, index: u64, change: Change) -> Checked {
-        state.apply(Timestamp::from_micros(index), &change).unwrap();
+    fn apply(state: &mut State, check: &mut FailoverCheck, index: u64, change: Command) -> Checked {
+        state.apply(Timestamp::from_micros(index), &change.into()).unwrap();
         check.applied(index, state)
     }
 
-    fn register(broker: u32) -> Change {
-        Change::RegisterBroker(RegisterBroker {
+    fn register(broker: u32) -> Command {
+        Command::RegisterBroker(RegisterBroker {
             uuid: Uuid::from_u128(broker.into()),
             broker_id: id(broker),
             host: "host".parse().unwrap(),
@@ -360,8 +362,8 @@ mod tests {
         })
     }
 
-    fn set(broker: u32, status: BrokerStatus) -> Change {
-        Change::UpdateBroker(UpdateBroker {
+    fn set(broker: u32, status: BrokerStatus) -> Command {
+        Command::UpdateBroker(UpdateBroker {
             broker: id(broker).into(),
             host: None,
             port: None,
@@ -377,8 +379,8 @@ mod tests {
         let history = [
             register(1),
             register(2),
-            Change::CreateTopic(CreateTopic::empty(TOPIC, "t".parse().unwrap())),
-            Change::CreatePartition(CreatePartition {
+            Command::CreateTopic(CreateTopic::empty(TOPIC, "t".parse().unwrap())),
+            Command::CreatePartition(CreatePartition {
                 topic: TOPIC,
                 partition_id: PartitionId::try_from(0).unwrap(),
                 replicas: vec![id(1).into(), id(2).into()],

@@ -4,7 +4,7 @@ use yakt_cluster::raft::{LogEntry, Payload};
 use yakt_controller::kafka::inspect::Proposed;
 
 /// The variants that only wrap a command.
-const WRAPPERS: [&str; 3] = ["Plain", "Kafka", "Trusted"];
+const WRAPPERS: [&str; 2] = ["Plain", "Trusted"];
 
 /// The variants that contain another enum of commands.
 const GROUPS: [&str; 2] = ["Job", "Heal"];
@@ -44,7 +44,7 @@ mod tests {
     #[test]
     fn a_command_is_named_by_its_variants() {
         assert_eq!(name_in("Plain(CreateTopic(CreateTopic { name: \"a\" }))"), "CreateTopic");
-        assert_eq!(name_in("Kafka(Job(Heal(Start { scope: Racks })))"), "Job::Heal::Start");
-        assert_eq!(name_in("Kafka(NoteBroker(Incarnation { id: 4 }, Ahead))"), "NoteBroker");
+        assert_eq!(name_in("Plain(Job(Heal(Start { scope: Racks })))"), "Job::Heal::Start");
+        assert_eq!(name_in("Plain(NoteBroker(Incarnation { id: 4 }, Ahead))"), "NoteBroker");
     }
 }

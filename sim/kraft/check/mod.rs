@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use yakt_base::machine::{Inspect, Timestamp};
 use yakt_cluster::raft::{LogEntry, Reply};
 use yakt_controller::kafka::inspect::{self, Proposed};
-use yakt_metadata::{Command as KafkaChange, Phase, State};
+use yakt_metadata::{Command, Phase, State};
 use yakt_sim_engine::check::facts::Facts;
 use yakt_sim_engine::check::judge::{Judge, machine};
 use yakt_sim_engine::cluster::Cluster;
@@ -136,7 +136,7 @@ impl MetadataJudge {
         if let Some((last, model)) = self.oracle.newest() {
             self.failover.absent = model.absent_brokers();
             self.failover.is_compared =
-                matches!(last.command.content, Proposed::Kafka(KafkaChange::InstallLeaders(_)));
+                matches!(last.command.content, Proposed::Plain(Command::InstallLeaders(_)));
             self.failover.note_disputed(model.disputed_partitions());
         }
         if !self.oracle.has_inherited_at(index) {

@@ -27,6 +27,9 @@ pub(super) fn partition(leader: Option<u128>) -> PartitionRecord {
         partition_epoch: PartitionEpoch::ZERO,
         leader_epoch: LeaderEpoch::ZERO,
         recovering: false,
+        eligible_leader_replicas: Vec::new(),
+        last_known_leader: None,
+        below_min_isr: false,
     }
 }
 
@@ -47,6 +50,7 @@ pub(super) fn state(broker_status: BrokerStatus, leader: Option<u128>) -> State 
         listeners: vec![],
         log_dirs: vec![],
         features: [].into(),
+        cordoned_log_dirs: Vec::new(),
     };
     let timestamp = Timestamp::from_micros(1);
     let mut state = State::new();

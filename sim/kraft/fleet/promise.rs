@@ -143,6 +143,9 @@ mod tests {
                 partition_epoch: PartitionEpoch::ZERO,
                 leader_epoch: LeaderEpoch::try_from(epoch).unwrap(),
                 recovering: false,
+                eligible_leader_replicas: Vec::new(),
+                last_known_leader: None,
+                below_min_isr: false,
             };
             let disks = &self.disks;
             self.promises.changed(&partition, |id| Some(disk(id, disks[&id])));

@@ -5,9 +5,9 @@
 //! would diverge from the cluster.
 
 use yakt_base::codec::encode_versioned;
-use yakt_base::machine::{Extension, Machine, Snapshot};
+use yakt_base::machine::{Machine, Snapshot};
 use yakt_controller::kafka::inspect;
-use yakt_metadata::{Command as KafkaChange, Incarnation, State};
+use yakt_metadata::{Command, Incarnation, State};
 
 use crate::Metadata;
 
@@ -59,14 +59,14 @@ fn bytes(state: &State) -> Vec<u8> {
     let cleared = brokers
         .map(|it| (Incarnation { broker_id: it.broker_id, broker_epoch: it.broker_epoch }, 0));
     let (mut state, now) = (inspect::without_jobs(state), state.last_change());
-    KafkaChange::NoteSilences(cleared.collect()).begin(&mut state, now);
+    state.begin(now, &Command::NoteSilences(cleared.collect()).into());
     encode_versioned(&state.written())
 }
 
 #[cfg(test)]
 mod tests {
     use yakt_base::machine::Timestamp;
-    use yakt_metadata::{Change, CreateTopic, Uuid};
+    use yakt_metadata::{Command, CreateTopic, Uuid};
 
     use super::*;
 
@@ -74,7 +74,7 @@ mod tests {
         let mut state = Metadata::default();
         for (number, name) in (1_u64..).zip(names) {
             let topic = CreateTopic::empty(Uuid::from_u128(number.into()), name.parse().unwrap());
-            state.run(Timestamp::from_micros(number), &Change::CreateTopic(topic)).unwrap();
+            state.run(Timestamp::from_micros(number), &Command::CreateTopic(topic).into()).unwrap();
         }
         state
     }

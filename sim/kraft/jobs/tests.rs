@@ -5,12 +5,12 @@ use serde_json::{Value, json};
 use yakt_base::machine::Timestamp;
 use yakt_controller::kafka::inspect::Proposed;
 use yakt_metadata::{
-    AlterConfigs, AlterPartition, Change, Command as KafkaChange, ConfigChange, ConfigOperation,
-    ConfigResource, CreateTopic, IsrMember, JobAction, JobChange, JobGoal, JobMove, JobOutlook,
-    JobPace, Layout, RegisterBroker, Uuid,
+    AlterConfigs, AlterPartition, Command, ConfigChange, ConfigOperation, ConfigResource,
+    CreateTopic, IsrMember, JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace, Layout,
+    RegisterBroker, Uuid,
 };
 use yakt_sim_model::jobs::{LISTS, RATES};
-use yakt_sim_model::{Command, Model, Placed, Route};
+use yakt_sim_model::{Input, Model, Placed, Route};
 
 use super::end::{check_balance, check_done, check_ended};
 
@@ -21,11 +21,11 @@ fn of<T: DeserializeOwned>(value: impl Into<Value>) -> T {
 }
 
 fn job(change: JobChange) -> Proposed {
-    Proposed::Kafka(KafkaChange::Job(change))
+    Proposed::Plain(Command::Job(change))
 }
 
 fn apply(model: &mut Model, content: Proposed) {
-    model.apply(&Command { clock: Timestamp::ZERO, key: None, content }, &Placed::new()).unwrap();
+    model.apply(&Input { clock: Timestamp::ZERO, key: None, content }, &Placed::new()).unwrap();
     assert_eq!(model.broken_promise, None);
 }
 
@@ -42,7 +42,7 @@ fn topic() -> ConfigResource {
 fn draining() -> Model {
     let mut model = Model::default();
     let brokers = (1..=3_u32).map(|id| {
-        Change::RegisterBroker(RegisterBroker {
+        Command::RegisterBroker(RegisterBroker {
             uuid: Uuid::from_u128(id.into()),
             broker_id: of(id),
             host: of("h"),
@@ -52,14 +52,14 @@ fn draining() -> Model {
             session: None,
         })
     });
-    let creation = Change::CreateTopic(CreateTopic {
+    let creation = Command::CreateTopic(CreateTopic {
         uuid: TOPIC,
         name: of("t"),
         layout: Some(Layout::Assignments(of(json!([[1, 2], [1, 2]])))),
         configs: vec![(of("min.insync.replicas"), of("2"))],
     });
     let rate = ConfigChange { name: of(RATES[0]), operation: ConfigOperation::Set(of("7777")) };
-    let rate = Change::AlterConfigs(AlterConfigs { resource: broker(1), changes: vec![rate] });
+    let rate = Command::AlterConfigs(AlterConfigs { resource: broker(1), changes: vec![rate] });
     brokers.chain([creation, rate]).for_each(|it| apply(&mut model, Proposed::Plain(it)));
     let pace = JobPace { max_moves: Some(1), throttle: Some(5_000), replan_after_ms: None };
     let goal = JobGoal::Drain(of(json!([1])));
@@ -85,7 +85,7 @@ fn steer(action: JobAction) -> Proposed {
 
 /// Broker 3 has caught up with partition 0, and broker 2 has fallen behind.
 fn report() -> Proposed {
-    Proposed::Plain(Change::AlterPartition(AlterPartition {
+    Proposed::Plain(Command::AlterPartition(AlterPartition {
         topic: TOPIC,
         partition_id: of(0),
         leader: of(1),
@@ -169,7 +169,7 @@ fn a_job_that_ends_too_early_or_never_is_caught() {
     assert!(check_ended(&model).unwrap_err().contains("does not end"));
     let planned = Timestamp::from_micros(model.now);
     let content = job(JobChange::End { id: 1, failure: None, planned });
-    model.apply(&Command { clock: planned, key: None, content }, &Placed::new()).unwrap();
+    model.apply(&Input { clock: planned, key: None, content }, &Placed::new()).unwrap();
     assert!(model.broken_promise.as_ref().unwrap().contains("before its goal"));
     assert_eq!(check_ended(&model), Ok(()));
 }
@@ -178,7 +178,7 @@ fn a_job_that_ends_too_early_or_never_is_caught() {
 fn a_needless_failure_or_an_uneven_rebalance_is_caught() {
     let (mut model, failure) = (draining(), Some("no reason".to_owned()));
     let content = job(JobChange::End { id: 1, failure, planned: Timestamp::ZERO });
-    model.apply(&Command { clock: Timestamp::ZERO, key: None, content }, &Placed::new()).unwrap();
+    model.apply(&Input { clock: Timestamp::ZERO, key: None, content }, &Placed::new()).unwrap();
     assert_eq!(model.broken_promise.as_deref(), Some("a job fails, but no partition is stuck"));
     assert!(check_done(&model, 1).unwrap_err().contains("reachable goal"));
     assert_eq!(check_balance(&model, 2), Ok(()));

@@ -118,6 +118,9 @@ fn released(record: &PartitionRecord) -> yakt_metadata::PartitionRecord {
         partition_epoch: number(record.partition_epoch),
         leader_epoch: number(record.leader_epoch),
         recovering: record.recovery_state != 0,
+        eligible_leader_replicas: Vec::new(),
+        last_known_leader: None,
+        below_min_isr: false,
     }
 }
 

@@ -12,12 +12,10 @@ use std::ops::RangeInclusive;
 use serde_json::{Value, json};
 use yakt_base::machine::Timestamp;
 use yakt_controller::kafka::inspect::Proposed;
-use yakt_metadata::{
-    Change, Command as KafkaChange, ElectionCause, HistoryEntry, HistoryQuery, State,
-};
+use yakt_metadata::{Command, ElectionCause, HistoryEntry, HistoryQuery, State};
 use yakt_sim_engine::record::exchanges::Exchange;
 use yakt_sim_engine::record::request::Answer;
-use yakt_sim_model::{Model, change_in};
+use yakt_sim_model::Model;
 
 use super::{Checked, Claim, Logged, Oracle, items, parameter, same};
 
@@ -54,39 +52,32 @@ pub(super) fn entry_in(state: &State, stamp: u64) -> Option<HistoryEntry> {
 
 /// The action of a command that has an entry exactly if it writes records.
 fn action_of(command: &Proposed) -> Option<&'static str> {
-    use KafkaChange as K;
-    Some(match (change_in(command), command) {
-        (Some(change), _) => match change {
-            Change::RegisterBroker(_) => "register_broker",
-            Change::UpdateBroker(_) => "update_broker",
-            Change::UnregisterBroker(_) => "unregister_broker",
-            Change::FenceBroker(_) => "fence_broker",
-            Change::UnfenceBroker(_) => "unfence_broker",
-            Change::BeginShutdown(_) => "shut_down_broker",
-            Change::CreateTopic(_) => "create_topic",
-            Change::DeleteTopic(_) => "delete_topic",
-            Change::CreatePartition(_) | Change::CreatePartitions(_) => "create_partitions",
-            Change::AlterPartition(_) => "alter_partition",
-            Change::ElectLeaders(_) => "elect_leaders",
-            Change::ReassignPartition(_) => "reassign_partition",
-            Change::RegisterProducer(_) | Change::AllocateProducerIds(_) => "allocate_producer_ids",
-            Change::AlterConfigs(_) => "alter_configs",
-            Change::UpdateFeature(_) => "update_features",
-        },
-        (_, Proposed::Kafka(change)) => match change {
-            K::InstallLeaders(it) if it.cause == ElectionCause::Repair => "repair_partitions",
-            K::InstallLeaders(_) => "elect_leaders",
-            K::Register { .. } => "register_broker",
-            K::AlterConfigs { .. } | K::ForwardConfigs { .. } => "alter_configs",
-            K::UpdateFeatures(_) | K::TurnOnEligible => "update_features",
-            K::ReassignEqually(_) => "reassign_partition",
-            K::AlterAcls { exist: true, .. } => "create_acls",
-            K::AlterAcls { exist: false, .. } => "delete_acls",
-            K::AlterScram { .. } => "alter_user",
-            K::AlterQuotas { .. } => "alter_quotas",
-            K::CreateToken(_) => "create_token",
-            _ => return None,
-        },
+    Some(match command.command()? {
+        Command::RegisterBroker(_) | Command::Register { .. } => "register_broker",
+        Command::UpdateBroker(_) => "update_broker",
+        Command::UnregisterBroker(_) => "unregister_broker",
+        Command::FenceBroker(_) => "fence_broker",
+        Command::UnfenceBroker(_) => "unfence_broker",
+        Command::BeginShutdown(_) => "shut_down_broker",
+        Command::CreateTopic(_) => "create_topic",
+        Command::DeleteTopic(_) => "delete_topic",
+        Command::CreatePartition(_) | Command::CreatePartitions(_) => "create_partitions",
+        Command::AlterPartition(_) => "alter_partition",
+        Command::ReassignPartition(_) | Command::ReassignEqually(_) => "reassign_partition",
+        Command::RegisterProducer(_) | Command::AllocateProducerIds(_) => "allocate_producer_ids",
+        Command::InstallLeaders(it) if it.cause == ElectionCause::Repair => "repair_partitions",
+        Command::ElectLeaders(_) | Command::InstallLeaders(_) => "elect_leaders",
+        Command::AlterConfigs(_)
+        | Command::AlterKafkaConfigs { .. }
+        | Command::ForwardConfigs { .. } => "alter_configs",
+        Command::UpdateFeature(_) | Command::UpdateFeatures(_) | Command::TurnOnEligible => {
+            "update_features"
+        }
+        Command::AlterAcls { exist: true, .. } => "create_acls",
+        Command::AlterAcls { exist: false, .. } => "delete_acls",
+        Command::AlterScram { .. } => "alter_user",
+        Command::AlterQuotas { .. } => "alter_quotas",
+        Command::CreateToken(_) => "create_token",
         _ => return None,
     })
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use yakt_metadata::{
-    AllocateProducerIds, AlterConfigs, AlterPartition, BrokerId, BrokerRef, Change, ConfigChange,
+    AllocateProducerIds, AlterConfigs, AlterPartition, BrokerId, BrokerRef, Command, ConfigChange,
     ConfigOperation, CreatePartition, CreatePartitions, CreateTopic, ElectLeaders, Election,
     FEATURES, FeatureRange, Incarnation, IsrMember, Layout, LeaderChoice, ReassignPartition,
     RegisterBroker, RegisterProducer, ResourceName, Session, UnregisterBroker, UpdateBroker,
@@ -45,11 +45,11 @@ pub(super) fn incarnation(it: &Value) -> Option<Incarnation> {
 }
 
 /// The command of a write. `None` for other requests, and for a body that lacks a required field.
-pub(super) fn of(exchange: &Exchange) -> Option<Change> {
+pub(super) fn of(exchange: &Exchange) -> Option<Command> {
     let it = fields(exchange);
     Some(match exchange.path() {
-        "/register_broker" => Change::RegisterBroker(registration(it)?),
-        "/update_broker" => Change::UpdateBroker(UpdateBroker {
+        "/register_broker" => Command::RegisterBroker(registration(it)?),
+        "/update_broker" => Command::UpdateBroker(UpdateBroker {
             broker: field(it, "brokerId").or_else(|| field(it, "internalUUID"))?,
             host: field(it, "brokerHost"),
             port: field(it, "brokerPort"),
@@ -57,49 +57,49 @@ pub(super) fn of(exchange: &Exchange) -> Option<Change> {
             status: field(it, "brokerStatus"),
             epoch: field(it, "epoch"),
         }),
-        "/create_topic" => Change::CreateTopic(topic(it)?),
-        "/create_partitions" => Change::CreatePartitions(CreatePartitions {
+        "/create_topic" => Command::CreateTopic(topic(it)?),
+        "/create_partitions" => Command::CreatePartitions(CreatePartitions {
             topic: field(it, "topicUUID")?,
             count: field(it, "partitions")?,
             assignments: field(it, "assignments"),
             seed: 0,
         }),
-        "/create_partition" => Change::CreatePartition(partition(it)?),
-        "/alter_partition" => Change::AlterPartition(alteration(it)?),
-        "/elect_leaders" => Change::ElectLeaders(election(it)?),
-        "/reassign_partition" => Change::ReassignPartition(ReassignPartition {
+        "/create_partition" => Command::CreatePartition(partition(it)?),
+        "/alter_partition" => Command::AlterPartition(alteration(it)?),
+        "/elect_leaders" => Command::ElectLeaders(election(it)?),
+        "/reassign_partition" => Command::ReassignPartition(ReassignPartition {
             topic: field(it, "topicUUID")?,
             partition_id: field(it, "partitionId")?,
             replicas: field(it, "replicas"),
         }),
-        "/register_producer" => Change::RegisterProducer(RegisterProducer {
+        "/register_producer" => Command::RegisterProducer(RegisterProducer {
             broker: field(it, "brokerId")?,
             producer_id: field(it, "producerId"),
         }),
         "/allocate_producer_ids" => {
-            Change::AllocateProducerIds(AllocateProducerIds { broker: incarnation(it)? })
+            Command::AllocateProducerIds(AllocateProducerIds { broker: incarnation(it)? })
         }
-        "/alter_configs" => Change::AlterConfigs(configs(it)?),
-        "/update_feature" => Change::UpdateFeature(UpdateFeature {
+        "/alter_configs" => Command::AlterConfigs(configs(it)?),
+        "/update_feature" => Command::UpdateFeature(UpdateFeature {
             name: field(it, "name")?,
             level: field(it, "featureLevel")?,
             allow_downgrade: it["allowDowngrade"] == true,
         }),
         path => {
             let broker = broker_in_path(path.strip_prefix("/unregister_broker/")?)?;
-            Change::UnregisterBroker(UnregisterBroker { broker, epoch: None })
+            Command::UnregisterBroker(UnregisterBroker { broker, epoch: None })
         }
     })
 }
 
 /// Whether `logged` is the command `asked`, with the proposer's choices filled in.
-pub(crate) fn is_meant(asked: &Change, logged: &Change) -> bool {
+pub(crate) fn is_meant(asked: &Command, logged: &Command) -> bool {
     if std::mem::discriminant(asked) != std::mem::discriminant(logged) {
         return false;
     }
     let mut logged = logged.clone();
     match (asked, &mut logged) {
-        (Change::RegisterBroker(asked), Change::RegisterBroker(logged)) => {
+        (Command::RegisterBroker(asked), Command::RegisterBroker(logged)) => {
             if asked.uuid.is_nil() {
                 logged.uuid = asked.uuid;
             }
@@ -110,7 +110,7 @@ pub(crate) fn is_meant(asked: &Change, logged: &Change) -> bool {
                 }
             }
         }
-        (Change::CreateTopic(asked), Change::CreateTopic(logged)) => {
+        (Command::CreateTopic(asked), Command::CreateTopic(logged)) => {
             logged.uuid = asked.uuid;
             match (&asked.layout, &mut logged.layout) {
                 (_, Some(Layout::Counts { seed, .. })) => *seed = 0,
@@ -127,7 +127,7 @@ pub(crate) fn is_meant(asked: &Change, logged: &Change) -> bool {
                 _ => {}
             }
         }
-        (Change::CreatePartitions(asked), Change::CreatePartitions(logged)) => {
+        (Command::CreatePartitions(asked), Command::CreatePartitions(logged)) => {
             logged.seed = 0;
             logged.assignments.take_if(|_| asked.assignments.is_none());
         }

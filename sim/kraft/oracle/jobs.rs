@@ -6,8 +6,8 @@ use std::ops::RangeInclusive;
 use serde_json::{Value, json};
 use yakt_controller::kafka::inspect::Proposed;
 use yakt_metadata::{
-    Change, Command as KafkaChange, HealChange, HealSettings, JobChange, JobGoal, JobPace,
-    ReassignPartition, ScopedGoal, Uuid,
+    Command, HealChange, HealSettings, JobChange, JobGoal, JobPace, ReassignPartition, ScopedGoal,
+    Uuid,
 };
 use yakt_sim_engine::record::exchanges::Exchange;
 use yakt_sim_engine::record::request::Answer;
@@ -58,7 +58,7 @@ fn intent(exchange: &Exchange, topic: Uuid) -> Option<JobChange> {
 }
 
 fn move_in(exchange: &Exchange) -> Option<ReassignPartition> {
-    if let Change::ReassignPartition(it) = super::intent::of(exchange)? { Some(it) } else { None }
+    if let Command::ReassignPartition(it) = super::intent::of(exchange)? { Some(it) } else { None }
 }
 
 pub(super) fn is_write(exchange: &Exchange) -> bool {
@@ -146,9 +146,9 @@ impl Oracle {
 fn check_preview(model: &mut Model, exchange: &Exchange, answer: &Answer) -> Checked {
     let topic = fields(exchange)["topic"].as_str().and_then(|name| model.topic(name));
     let topic = topic.and_then(|it| field(&it["fields"], "topicUUID")).unwrap_or_default();
-    let asked = KafkaChange::Job(intent(exchange, topic).ok_or("the request is malformed")?);
+    let asked = Command::Job(intent(exchange, topic).ok_or("the request is malformed")?);
     let mut after = model.copy();
-    let refusal = after.run(&Proposed::Kafka(asked), &Placed::new()).err();
+    let refusal = after.run(&Proposed::Plain(asked), &Placed::new()).err();
     same("the error code", &answer.body["code"], &json!(refusal))?;
     if refusal.is_some() { Ok(()) } else { check_answer(&after, exchange, &answer.body) }
 }

@@ -10,7 +10,7 @@ use yakt_sim_model::kafka::known_configs::is_known;
 
 use super::{Checked, items, same_items};
 
-/// The fields that the released records lack. Only a complete watch has the first one.
+/// The fields that polls lack. Only a complete watch has the first one.
 const LATER_FIELDS: [&str; 4] =
     ["directories", "eligibleLeaderReplicas", "lastKnownLeader", "cordonedLogDirs"];
 
@@ -37,7 +37,7 @@ fn token(it: &TokenRecord) -> Value {
     })
 }
 
-/// Fields that a complete watch must show for `record`. `None` if a released record says it all.
+/// Fields that a complete watch must show for `record`. `None` if a plain watch says it all.
 fn later_content(record: &LogRecord) -> Option<Value> {
     let user = |name, number, exists| json!({ "name": name, "mechanism": mechanism(number), "exists": exists });
     Some(match record {

@@ -27,7 +27,7 @@ use yakt_cluster::raft::{LogEntry, Payload, Reply};
 use yakt_controller::kafka::inspect::{self, Proposed};
 use yakt_controller::kafka::protocol::records::LogRecord;
 use yakt_metadata::{
-    Audience, Batch, Change, HistoryEntry, Phase, RecordOffset, SnapshotKind, State,
+    Audience, Batch, Command, HistoryEntry, Phase, RecordOffset, SnapshotKind, State,
 };
 
 pub(super) use self::beliefs::Belief;
@@ -40,7 +40,7 @@ use yakt_sim_engine::record::exchanges::{Effect, Exchange};
 use yakt_sim_engine::record::{Blame, probes};
 use yakt_sim_model::kafka::inherit::Inheritance;
 use yakt_sim_model::kafka::records::same_records;
-use yakt_sim_model::{Answer, Command, Members, Model, Placed, change_in, placed};
+use yakt_sim_model::{Answer, Input, Members, Model, Placed, placed};
 
 use super::Metadata;
 
@@ -94,7 +94,7 @@ pub(super) struct Logged {
     pub(super) term: u64,
     version: Version,
     stamp: u64,
-    pub(super) command: Command,
+    pub(super) command: Input,
     pub(super) placed: Placed,
     members: Members,
     pub(super) answer: Answer,
@@ -156,9 +156,12 @@ impl Oracle {
             return Ok(());
         };
         let content = Proposed::of(&proposal.0).map_err(|error| error.to_string())?;
-        let command = Command { clock: proposal.0.clock, key: proposal.0.key.clone(), content };
+        let command = Input { clock: proposal.0.clock, key: proposal.0.key.clone(), content };
         let output = match applied.output::<State>().map_err(|error| error.to_string())? {
-            Some(Ok(record)) => Ok(Some(json!(record))),
+            Some(Ok(reply)) => {
+                let (now, version) = (applied.stamp.micros(), state.active_version().machine);
+                Ok(command.record_in(&reply, now, version).map_err(|it| format!("model: {it}"))?)
+            }
             Some(Err(rejection)) => Err(rejection.code.as_str()),
             None if applied.outcome == Outcome::KeyReused => Err("idempotency_key_reused"),
             None => Ok(None),
@@ -189,7 +192,7 @@ impl Oracle {
     }
 
     /// Applies `command` to the model. `state` is the nodes' state after it.
-    fn note(&mut self, nanos: u64, term: u64, command: Command, output: &Answer, state: &Metadata) {
+    fn note(&mut self, nanos: u64, term: u64, command: Input, output: &Answer, state: &Metadata) {
         let (version, index) = (state.active_version(), self.index.unwrap_or_default());
         let placed = placed(&command, state);
         if self.log.last().is_some_and(|last| last.version != version) {
@@ -248,15 +251,15 @@ impl Oracle {
             return if is_takeover { model.check_inherited_isrs() } else { Ok(()) };
         }
         // An election answers with its first record, and the model does not know their order.
-        if let (Some(Change::ElectLeaders(_)), Ok(Some(record))) =
-            (change_in(&last.command.content), output)
+        if let (Some(Command::ElectLeaders(_)), Ok(Some(record))) =
+            (last.command.content.command(), output)
             && last.records.contains(record)
         {
             last.answer.clone_from(output);
         }
         // Its retry repeats that record.
-        if let (Some(Change::ElectLeaders(_)), Ok(Some(record))) =
-            (change_in(&last.command.content), &last.answer)
+        if let (Some(Command::ElectLeaders(_)), Ok(Some(record))) =
+            (last.command.content.command(), &last.answer)
             && last.records.is_empty()
             && let Some(first) =
                 earlier.iter().rfind(|it| it.key() == last.key() && it.records.contains(record))
@@ -265,7 +268,7 @@ impl Oracle {
         }
         let is_unread = matches!(
             (&last.command.content, &last.answer, output),
-            (Proposed::Kafka(_), Ok(None), Ok(_))
+            (Proposed::Plain(_) | Proposed::Trusted(_), Ok(None), Ok(_))
         );
         if *output != last.answer && !is_unread {
             return same("the output", &json!(output), &json!(last.answer));

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use serde_json::{Value, from_value, json};
 use yakt_controller::kafka::inspect::Proposed;
-use yakt_metadata::Command as KafkaChange;
+use yakt_metadata::Command;
 use yakt_sim_engine::check::operators::SLACK_NANOS;
 use yakt_sim_engine::record::exchanges::{Effect, Exchange};
 use yakt_sim_engine::record::request::Answer;
@@ -22,15 +22,15 @@ fn named(exchange: &Exchange) -> Vec<u32> {
 }
 
 /// The command of a request that sets a precaution, or gives one up.
-pub(super) fn precaution_in(exchange: &Exchange) -> Option<KafkaChange> {
+pub(super) fn precaution_in(exchange: &Exchange) -> Option<Command> {
     let fields = || intent::fields(exchange).clone();
     match exchange.path() {
-        ALTER_RAILS => from_value(fields()).map(KafkaChange::AlterGuardRails).ok(),
+        ALTER_RAILS => from_value(fields()).map(Command::AlterGuardRails).ok(),
         "/alter_election_rule" => {
-            from_value(fields()["rule"].take()).map(KafkaChange::SetElectionRule).ok()
+            from_value(fields()["rule"].take()).map(Command::SetElectionRule).ok()
         }
         "/dismiss_broker" => {
-            from_value(fields()["brokerId"].take()).map(KafkaChange::DismissBroker).ok()
+            from_value(fields()["brokerId"].take()).map(Command::DismissBroker).ok()
         }
         _ => None,
     }
@@ -132,11 +132,11 @@ impl Oracle {
     pub(super) fn claim_of_precaution<'a>(
         &self,
         exchange: &Exchange,
-        asked: KafkaChange,
+        asked: Command,
         answer: &'a Answer,
         states: RangeInclusive<usize>,
     ) -> Result<Option<Claim<'a>>, String> {
-        let (content, code) = (Proposed::Kafka(asked), &answer.body["code"]);
+        let (content, code) = (Proposed::Plain(asked), &answer.body["code"]);
         if exchange.only_validates() {
             return Ok(Some(Claim::new(states, move |model| {
                 same(

@@ -3,11 +3,11 @@
 use std::ops::RangeInclusive;
 
 use yakt_controller::kafka::inspect::Proposed;
-use yakt_metadata::{Command as KafkaChange, State, Switch};
+use yakt_metadata::{Command, State, Switch};
 use yakt_sim_engine::record::exchanges::Exchange;
 use yakt_sim_engine::record::request::Answer;
 use yakt_sim_model as model;
-use yakt_sim_model::Command;
+use yakt_sim_model::Input;
 use yakt_sim_model::kafka::inherit::Inheritance;
 
 use super::Oracle;
@@ -20,7 +20,7 @@ pub(super) fn is_step(exchange: &Exchange) -> bool {
 }
 
 pub(super) const fn is_takeover(command: &Proposed) -> bool {
-    matches!(command, Proposed::Kafka(KafkaChange::Switch { step: Switch::Lead, .. }))
+    matches!(command, Proposed::Plain(Command::Switch { step: Switch::Lead, .. }))
 }
 
 impl Oracle {
@@ -36,7 +36,7 @@ impl Oracle {
     /// The nodes' result of `command`, unless the model must predict it.
     pub(super) fn inheritance(
         &mut self,
-        command: &Command,
+        command: &Input,
         output: &model::Answer,
         state: &Metadata,
     ) -> Option<Inheritance> {

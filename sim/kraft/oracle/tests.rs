@@ -2,15 +2,15 @@
 
 use hyper::StatusCode;
 use yakt_base::machine::{IdempotencyKey, Timestamp};
-use yakt_metadata::{Change, CreateTopic, DeleteTopic, RegisterBroker, UnregisterBroker, Uuid};
+use yakt_metadata::{Command, CreateTopic, DeleteTopic, RegisterBroker, UnregisterBroker, Uuid};
 use yakt_sim_engine::record::request::{self, Request};
 
 use super::*;
 
 const SECOND: u64 = 1_000_000_000;
 
-fn creation(number: u64, name: &str) -> Change {
-    Change::CreateTopic(CreateTopic::empty(Uuid::from_u128(number.into()), name.parse().unwrap()))
+fn creation(number: u64, name: &str) -> Command {
+    Command::CreateTopic(CreateTopic::empty(Uuid::from_u128(number.into()), name.parse().unwrap()))
 }
 
 /// A log that creates the topic `a` in second 1, and `b` in second 2. Also returns their records.
@@ -18,11 +18,11 @@ fn history() -> (Oracle, Vec<Value>) {
     let (mut oracle, mut state, mut records) = (Oracle::default(), Metadata::default(), vec![]);
     for (second, name) in [(1, "a"), (2, "b")] {
         let (clock, change) = (Timestamp::from_micros(second * 1_000_000), creation(second, name));
-        let record = json!(state.run(clock, &change).unwrap());
+        let record = json!(state.run(clock, &change.clone().into()).unwrap().into_record());
         oracle.note(
             second * SECOND,
             1,
-            Command { clock, key: None, content: Proposed::Plain(change) },
+            Input { clock, key: None, content: Proposed::Plain(change) },
             &Ok(None),
             &state,
         );
@@ -52,11 +52,11 @@ fn exchange(second: u64, request: Request, status: u16, body: Value) -> Exchange
 fn a_command_with_another_output_or_other_records_is_caught() {
     let (mut oracle, mut state) = (Oracle::default(), Metadata::default());
     let clock = Timestamp::from_micros(1);
-    state.run(clock, &creation(1, "a")).unwrap();
+    state.run(clock, &creation(1, "a").into()).unwrap();
     oracle.note(
         0,
         1,
-        Command { clock, key: None, content: Proposed::Plain(creation(1, "b")) },
+        Input { clock, key: None, content: Proposed::Plain(creation(1, "b")) },
         &Ok(None),
         &state,
     );
@@ -71,7 +71,7 @@ fn an_entry_that_its_topic_does_not_find_is_caught() {
     oracle.log[1].entry.as_mut().unwrap().action = "repair_partitions".to_owned();
     let search = |name| {
         let mut state = Metadata::default();
-        state.run(Timestamp::from_micros(2_000_000), &creation(2, name)).unwrap();
+        state.run(Timestamp::from_micros(2_000_000), &creation(2, name).into()).unwrap();
         history::check_search(&oracle.log[1], &oracle.model, &state)
     };
     assert_eq!(search("b"), Ok(()));
@@ -167,10 +167,10 @@ fn a_false_statement_of_the_client_is_caught() {
 fn retried(attempts: &[(u64, &str, u16, Value)]) -> Result<(), String> {
     let (mut oracle, state) = (history().0, Metadata::default());
     for (second, key) in [(3, "k"), (600, "x"), (650, "y"), (700, "k")] {
-        let command = Command {
+        let command = Input {
             clock: Timestamp::from_micros(second * 1_000_000),
             key: IdempotencyKey::new(key, 0).ok(),
-            content: Proposed::Plain(Change::DeleteTopic(DeleteTopic {
+            content: Proposed::Plain(Command::DeleteTopic(DeleteTopic {
                 topic: Uuid::from_u128(1),
             })),
         };
@@ -238,7 +238,7 @@ fn a_key_is_remembered_for_ten_minutes() {
 #[test]
 fn a_refused_retry_is_blamed_only_for_a_change_since_the_restore() {
     let create = |oracle: &mut Oracle, second: u64, name: &str| {
-        let command = Command {
+        let command = Input {
             clock: Timestamp::from_micros(second * 1_000_000),
             key: IdempotencyKey::new(name, 0).ok(),
             content: Proposed::Plain(creation(second, name)),
@@ -265,7 +265,7 @@ fn a_refused_retry_is_blamed_only_for_a_change_since_the_restore() {
 #[test]
 fn only_an_accepted_heartbeat_may_miss_what_its_leader_has_not_applied() {
     let uuid = Uuid::from_u128(1);
-    let registration = Change::RegisterBroker(RegisterBroker {
+    let registration = Command::RegisterBroker(RegisterBroker {
         uuid,
         broker_id: 1_u32.try_into().unwrap(),
         host: "b1".parse().unwrap(),
@@ -274,13 +274,13 @@ fn only_an_accepted_heartbeat_may_miss_what_its_leader_has_not_applied() {
         rack_id: yakt_metadata::RackId::default(),
         session: None,
     });
-    let removal = Change::UnregisterBroker(UnregisterBroker { broker: uuid.into(), epoch: None });
+    let removal = Command::UnregisterBroker(UnregisterBroker { broker: uuid.into(), epoch: None });
     let (mut oracle, mut facts) = (Oracle::default(), Facts::default());
     facts.leads(0, 1, 1);
     // A follower applies the changes in seconds 10 and 20, and the leader five seconds later.
     for (second, change) in [(10, registration), (20, removal)] {
         let clock = Timestamp::from_micros(second * 1_000_000);
-        let command = Command { clock, key: None, content: Proposed::Plain(change) };
+        let command = Input { clock, key: None, content: Proposed::Plain(change) };
         oracle.index = Some(second);
         oracle.note(second * SECOND, 1, command, &Ok(None), &Metadata::default());
         facts.lives.get_mut(&1).unwrap().applied.push(((second + 5) * SECOND, second));

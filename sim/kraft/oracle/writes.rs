@@ -9,8 +9,8 @@ use std::ops::RangeInclusive;
 use serde_json::{Value, json};
 use yakt_controller::kafka::inspect::Proposed;
 use yakt_metadata::{
-    BrokerRef, Change, Command as KafkaChange, CreatePartitions, CreateTopic, DeleteTopic, Layout,
-    RegisterBroker, Session, Uuid,
+    BrokerRef, Command, CreatePartitions, CreateTopic, DeleteTopic, Layout, RegisterBroker,
+    Session, Uuid,
 };
 use yakt_sim_engine::check::facts::Facts;
 use yakt_sim_engine::check::linear::brief;
@@ -18,7 +18,7 @@ use yakt_sim_engine::check::operators::SLACK_NANOS;
 use yakt_sim_engine::record::Blame;
 use yakt_sim_engine::record::exchanges::{Effect, Exchange};
 use yakt_sim_engine::record::request::Answer;
-use yakt_sim_model::{Model, Placed, change_in, election_behind};
+use yakt_sim_model::{Model, Placed, election_behind};
 
 use super::{Checked, Claim, Logged, Oracle, history, intent, jobs, same};
 
@@ -83,7 +83,7 @@ impl Oracle {
         }
         let logged = answering
             .map(|logged| &logged.command.content)
-            .filter_map(|it| change_in(it).cloned().or_else(|| election_behind(it)))
+            .filter_map(|it| election_behind(it).or_else(|| it.command().cloned()))
             .find(|logged| intent::is_meant(&asked, logged));
         match logged {
             Some(logged) if answer.status.is_success() => {
@@ -116,14 +116,11 @@ impl Oracle {
 pub(crate) fn asks_for(exchange: &Exchange, logged: &Proposed) -> bool {
     may_change(exchange)
         && match logged {
-            Proposed::Plain(logged) => {
-                intent::of(exchange).is_some_and(|asked| intent::is_meant(&asked, logged))
-            }
-            Proposed::Kafka(logged) if let Some(asked) = super::safety::precaution_in(exchange) => {
+            Proposed::Plain(logged) if let Some(asked) = super::safety::precaution_in(exchange) => {
                 asked == *logged
             }
-            Proposed::Kafka(KafkaChange::Job(logged)) => jobs::is_meant(exchange, logged),
-            Proposed::Kafka(KafkaChange::AlterScram { user, changes }) => {
+            Proposed::Plain(Command::Job(logged)) => jobs::is_meant(exchange, logged),
+            Proposed::Plain(Command::AlterScram { user, changes }) => {
                 let asked = intent::fields(exchange);
                 exchange.path() == "/alter_scram_user"
                     && asked["name"] == *user
@@ -131,7 +128,13 @@ pub(crate) fn asks_for(exchange: &Exchange, logged: &Proposed) -> bool {
                         .iter()
                         .all(|(_, keys)| keys.is_some() == asked["password"].is_string())
             }
-            _ => election_behind(logged).is_some_and(|it| intent::of(exchange) == Some(it)),
+            Proposed::Plain(Command::InstallLeaders(_)) => {
+                election_behind(logged).is_some_and(|it| intent::of(exchange) == Some(it))
+            }
+            Proposed::Plain(logged) => {
+                intent::of(exchange).is_some_and(|asked| intent::is_meant(&asked, logged))
+            }
+            Proposed::Trusted(_) | Proposed::Tick | Proposed::Resume => false,
         }
 }
 
@@ -169,7 +172,7 @@ fn claim_of_deletion<'a>(
         None => same("the error code", &answer.body["code"], &json!("unknown_topic")),
         Some(topic) if exchange.only_validates() => {
             let uuid = topic["fields"]["topicUUID"].as_str().and_then(|it| it.parse().ok());
-            let asked = Change::DeleteTopic(DeleteTopic { topic: uuid.unwrap_or_default() });
+            let asked = Command::DeleteTopic(DeleteTopic { topic: uuid.unwrap_or_default() });
             check_preview(model, &asked, answer)
         }
         Some(_) if !is_logged => {
@@ -183,8 +186,8 @@ fn claim_of_deletion<'a>(
 
 /// If the proposer has placed the replicas, they must be right for a state that it may have read.
 fn claim_of_placement<'a>(
-    asked: &Change,
-    logged: &Change,
+    asked: &Command,
+    logged: &Command,
     states: RangeInclusive<usize>,
 ) -> Option<Claim<'a>> {
     let (topic, lists) = placement_by_proposer(asked, logged)?;
@@ -195,17 +198,17 @@ fn claim_of_placement<'a>(
 
 /// The topic and the replicas of its new partitions, if the proposer has chosen them.
 pub(crate) fn placement_by_proposer(
-    asked: &Change,
-    logged: &Change,
+    asked: &Command,
+    logged: &Command,
 ) -> Option<(Uuid, Vec<Vec<u32>>)> {
     let (topic, lists) = match (asked, logged) {
         (
-            Change::CreateTopic(CreateTopic { layout: Some(Layout::Counts { .. }), .. }),
-            Change::CreateTopic(CreateTopic { layout: Some(Layout::Assignments(lists)), .. }),
+            Command::CreateTopic(CreateTopic { layout: Some(Layout::Counts { .. }), .. }),
+            Command::CreateTopic(CreateTopic { layout: Some(Layout::Assignments(lists)), .. }),
         ) => (Uuid::nil(), lists),
         (
-            Change::CreatePartitions(CreatePartitions { assignments: None, .. }),
-            Change::CreatePartitions(CreatePartitions { topic, assignments: Some(lists), .. }),
+            Command::CreatePartitions(CreatePartitions { assignments: None, .. }),
+            Command::CreatePartitions(CreatePartitions { topic, assignments: Some(lists), .. }),
         ) => (*topic, lists),
         _ => return None,
     };
@@ -216,7 +219,7 @@ pub(crate) fn placement_by_proposer(
     Some((topic, lists.iter().map(|list| list.iter().map(id).collect()).collect()))
 }
 
-fn check_preview(model: &mut Model, asked: &Change, answer: &Answer) -> Checked {
+fn check_preview(model: &mut Model, asked: &Command, answer: &Answer) -> Checked {
     if let Some(all) = model.possible_choices(asked) {
         let fits = |content: &Proposed| match model.copy().run(content, &Placed::new()) {
             Ok(record) => record.is_some_and(|it| it["fields"] == answer.body["fields"]),
@@ -225,7 +228,7 @@ fn check_preview(model: &mut Model, asked: &Change, answer: &Answer) -> Checked 
         let unexplained = || format!("no choice of leaders explains {}", brief(&answer.body));
         return all.iter().any(fits).then_some(()).ok_or_else(unexplained);
     }
-    let Change::RegisterBroker(registration @ RegisterBroker { session: Some(session), .. }) =
+    let Command::RegisterBroker(registration @ RegisterBroker { session: Some(session), .. }) =
         asked
     else {
         return compare_preview(model, asked, answer);
@@ -238,22 +241,22 @@ fn check_preview(model: &mut Model, asked: &Change, answer: &Answer) -> Checked 
     let over = model.broker_epoch(registration.broker_id.get()).and_then(|it| it.try_into().ok());
     let mut compare = |replaces| {
         let session = Some(Session { replaces, log_dirs: log_dirs.clone(), ..session.clone() });
-        let asked = Change::RegisterBroker(RegisterBroker { session, ..registration.clone() });
+        let asked = Command::RegisterBroker(RegisterBroker { session, ..registration.clone() });
         compare_preview(model, &asked, answer)
     };
     compare(None).or_else(|_| compare(over))
 }
 
-fn compare_preview(model: &mut Model, asked: &Change, answer: &Answer) -> Checked {
+fn compare_preview(model: &mut Model, asked: &Command, answer: &Answer) -> Checked {
     let mut expected = match model.preview(asked) {
         Ok(record) => record.unwrap_or_default(),
         Err(code) => return same("the error code", &answer.body["code"], &json!(code)),
     };
     // The proposer chooses these values.
     let chosen: &[&str] = match asked {
-        Change::CreateTopic(_) => &["topicUUID"],
-        Change::RegisterBroker(_) => &["internalUUID", "logDirs"],
-        Change::CreatePartitions(CreatePartitions { assignments: None, .. }) => {
+        Command::CreateTopic(_) => &["topicUUID"],
+        Command::RegisterBroker(_) => &["internalUUID", "logDirs"],
+        Command::CreatePartitions(CreatePartitions { assignments: None, .. }) => {
             &["replicas", "ISR", "leader"]
         }
         _ => &[],

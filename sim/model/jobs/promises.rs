@@ -7,11 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use yakt_controller::kafka::inspect::Proposed;
-use yakt_metadata::{Change, ConfigResource, JobChange, JobGoal};
+use yakt_metadata::{Command, ConfigResource, JobChange, JobGoal};
 
+use super::super::Model;
 use super::super::partitions::Partition;
 use super::super::settings::items;
-use super::super::{Model, change_in};
 use super::throttles::{LISTS, RATES, of_broker};
 use super::{Job, Key};
 
@@ -138,8 +138,8 @@ impl Promises {
             }
         }
         // A leader's report may complete a move. The members that it drops itself do not count.
-        let in_sync = match change_in(content) {
-            Some(Change::AlterPartition(report)) => Some(report.isr.len()),
+        let in_sync = match content.command() {
+            Some(Command::AlterPartition(report)) => Some(report.isr.len()),
             _ => by_job.map(|_| old.isr.len()),
         };
         if let Some((in_sync, (_, factor))) = in_sync.zip(self.moves.get(&new.key())) {

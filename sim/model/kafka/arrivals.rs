@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use yakt_controller::kafka::inspect::Proposed;
-use yakt_metadata::{Change, Command as K, Election, JobChange, Switch, Uuid};
+use yakt_metadata::{Command, ElectLeaders, Election, JobChange, Switch, Uuid};
 
 use super::super::Model;
 
@@ -50,21 +50,18 @@ impl Model {
 
     /// Whether `content` must wait for a broker.
     pub(super) fn awaits_arrival(&self, content: &Proposed) -> bool {
-        let needs_all = match content {
-            Proposed::Plain(change) | Proposed::Kafka(K::Trusted(change)) => match change {
-                Change::ElectLeaders(it) => it.election == Election::Unclean,
-                other => matches!(other, Change::UpdateFeature(_)),
-            },
-            Proposed::Kafka(change) => matches!(
-                change,
-                K::Job(JobChange::Start { .. })
-                    | K::UpdateFeatures(_)
-                    | K::TurnOnEligible
-                    | K::Repair(_)
-                    | K::InstallLeaders(_)
-            ),
-            Proposed::Tick | Proposed::Resume => false,
-        };
+        let needs_all = matches!(
+            content.command(),
+            Some(
+                Command::ElectLeaders(ElectLeaders { election: Election::Unclean, .. })
+                    | Command::Job(JobChange::Start { .. })
+                    | Command::UpdateFeature(_)
+                    | Command::UpdateFeatures(_)
+                    | Command::TurnOnEligible
+                    | Command::Repair(_)
+                    | Command::InstallLeaders(_)
+            )
+        );
         needs_all && !self.absent_brokers().is_empty()
     }
 

@@ -11,15 +11,15 @@ use yakt_controller::kafka::inspect::{self, Proposed};
 use yakt_controller::kafka::protocol::batch::Batch;
 use yakt_controller::kafka::protocol::records::{LogRecord, PartitionRecord};
 use yakt_metadata::{
-    Audience, Command as K, Finding, RegisterBroker, ResourceName, Session, SnapshotKind, State,
-    Switch, Unrecorded,
+    Audience, Command, Finding, RegisterBroker, ResourceName, Session, SnapshotKind, State, Switch,
+    Unrecorded,
 };
 
 use super::super::features::Feature;
 use super::super::marks::FormerPlace;
 use super::super::partitions::Partition;
 use super::super::settings::Config;
-use super::super::{Answer, Command, Model, micros};
+use super::super::{Answer, Input, Model, micros};
 use super::records::key;
 
 #[derive(Clone, Debug, Default)]
@@ -86,14 +86,14 @@ impl Model {
     pub(crate) fn lacks_control_for(&self, content: &Proposed) -> bool {
         let is_note = matches!(
             content,
-            Proposed::Kafka(
-                K::NoteSilences(_)
-                    | K::NoteSnapshot(_)
-                    | K::NoteUnreached(_)
-                    | K::RaiseEpoch
-                    | K::NoteBroker(_, Finding::Called { .. })
-                    | K::SetElectionRule(_)
-                    | K::AlterGuardRails(_)
+            Proposed::Plain(
+                Command::NoteSilences(_)
+                    | Command::NoteSnapshot(_)
+                    | Command::NoteUnreached(_)
+                    | Command::RaiseEpoch
+                    | Command::NoteBroker(_, Finding::Called { .. })
+                    | Command::SetElectionRule(_)
+                    | Command::AlterGuardRails(_)
             )
         );
         (self.is_passive() && !is_note) || self.awaits_arrival(content)
@@ -101,12 +101,12 @@ impl Model {
 
     /// Whether `content` needs [`inherit`](Self::inherit).
     pub fn is_switch(&self, content: &Proposed) -> bool {
-        matches!(content, Proposed::Kafka(K::Switch { .. } | K::NoteSettings(_)))
+        matches!(content, Proposed::Plain(Command::Switch { .. } | Command::NoteSettings(_)))
             || (self.is_passive()
-                && matches!(content, Proposed::Kafka(K::Announce(_) | K::Retire(_))))
+                && matches!(content, Proposed::Plain(Command::Announce(_) | Command::Retire(_))))
     }
 
-    pub fn inherit(&mut self, command: &Command, result: &Inheritance) -> Answer {
+    pub fn inherit(&mut self, command: &Input, result: &Inheritance) -> Answer {
         self.once(command, |model| {
             model.now = result.stamp;
             if command.content == Proposed::Tick {
@@ -115,11 +115,13 @@ impl Model {
                 model.switch(&command.content);
                 model.load_objects(&result.state);
                 model.load_snapshot(&result.state);
-                if let Proposed::Kafka(K::Switch { step, .. }) = &command.content {
+                if let Proposed::Plain(Command::Switch { step, .. }) = &command.content {
                     model.follow_arrivals(step);
                 }
-                if matches!(command.content, Proposed::Kafka(K::Switch { step: Switch::Lead, .. }))
-                {
+                if matches!(
+                    command.content,
+                    Proposed::Plain(Command::Switch { step: Switch::Lead, .. })
+                ) {
                     model.doubt_users();
                     // Every inherited throttle is an operator's.
                     model.promises = None;
@@ -144,10 +146,10 @@ impl Model {
     fn switch(&mut self, content: &Proposed) {
         let own = self.kafka.get_or_insert_default().heritage.get_or_insert_default();
         match content {
-            Proposed::Kafka(K::NoteSettings(it)) => {
+            Proposed::Plain(Command::NoteSettings(it)) => {
                 own.fallbacks = it.adopted.clone().into_iter().chain(it.given.clone()).collect();
             }
-            Proposed::Kafka(K::Switch { step, .. }) => match step {
+            Proposed::Plain(Command::Switch { step, .. }) => match step {
                 Switch::Lead | Switch::Thaw => (own.is_passive, own.is_frozen) = (false, false),
                 Switch::Shadow => (own.is_passive, own.is_frozen) = (true, false),
                 Switch::Freeze(_) => (own.is_passive, own.is_frozen) = (true, true),

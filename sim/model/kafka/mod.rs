@@ -13,9 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use yakt_controller::kafka::protocol::records::{LogRecord, UnregisterControllerRecord};
 use yakt_metadata::{
-    BrokerRef, BrokerStatus, Change, Command as KafkaChange, FEATURES, KafkaController,
-    LeaderChoice, ReassignPartition, RecordOffset, RegisteredController, UnregisterBroker,
-    UpdateBroker, Uuid,
+    BrokerRef, BrokerStatus, Command, FEATURES, KafkaController, LeaderChoice, ReassignPartition,
+    RecordOffset, RegisteredController, UnregisterBroker, UpdateBroker, Uuid,
 };
 
 use self::security::Security;
@@ -139,80 +138,91 @@ impl Model {
         self.write(stand_in, fetched);
     }
 
-    pub(super) fn change_for_kafka(&mut self, change: &KafkaChange, placed: &Placed) -> Answer {
-        use KafkaChange as K;
+    pub(super) fn change(&mut self, change: &Command, placed: &Placed) -> Answer {
         match change {
-            K::Enable { cluster_id, only_if_unused } => {
-                self.enable(cluster_id.to_string(), None, *only_if_unused)
-            }
-            K::Found { cluster_id, level, only_if_unused } => {
+            Command::RegisterBroker(change) => self.register(change, None),
+            Command::UpdateBroker(change) => self.update(change),
+            Command::UnregisterBroker(change) => self.unregister(change),
+            Command::FenceBroker(session) => self.fence(*session),
+            Command::UnfenceBroker(session) => self.unfence(*session),
+            Command::BeginShutdown(session) => self.begin_shutdown(*session),
+            Command::CreateTopic(change) => self.create_topic(change, placed),
+            Command::CreatePartitions(change) => self.create_partitions(change, placed),
+            Command::DeleteTopic(change) => self.delete_topic(change.topic),
+            Command::CreatePartition(change) => self.create_partition(change),
+            Command::AlterPartition(change) => self.alter_partition(change),
+            Command::ElectLeaders(change) => self.elect_leaders(change),
+            Command::ReassignPartition(change) => self.reassign(change),
+            Command::RegisterProducer(change) => self.register_producer(change),
+            Command::AllocateProducerIds(change) => self.allocate(change.broker),
+            Command::AlterConfigs(change) => self.alter_configs(change),
+            Command::UpdateFeature(change) => self.update_feature(change),
+            Command::Found { cluster_id, level, only_if_unused } => {
                 self.enable(cluster_id.clone(), *level, *only_if_unused)
             }
-            K::Job(change) => self.change_jobs(change),
-            K::NoteSilences(_) => Ok(None),
-            K::Plain(_) => unreachable!("`Proposed` has its own variant for it"),
-            K::AlterGuardRails(change) => self.alter_guard_rails(change),
-            K::Switch { .. } | K::NoteSettings(_) => {
+            Command::Job(change) => self.change_jobs(change),
+            Command::NoteSilences(_) => Ok(None),
+            Command::AlterGuardRails(change) => self.alter_guard_rails(change),
+            Command::Switch { .. } | Command::NoteSettings(_) => {
                 panic!("a switch needs `Model::inherit`")
             }
-            K::Repair(all) => self.repair(all),
-            K::InstallLeaders(change) => self.install_leaders(change),
+            Command::Repair(all) => self.repair(all),
+            Command::InstallLeaders(change) => self.install_leaders(change),
             _ if self.kafka.is_none() => Err("kafka_mode_off"),
-            K::NoteDivergence(broker, fetch) => self.note_divergence(*broker, *fetch),
-            K::NoteUnreached(_) => Ok(None),
-            K::NoteBroker(broker, finding) => self.note_broker(*broker, finding),
-            K::TurnOnEligible => self.turn_on_eligible(),
-            K::SetElectionRule(rule) => {
+            Command::NoteDivergence(broker, fetch) => self.note_divergence(*broker, *fetch),
+            Command::NoteUnreached(_) => Ok(None),
+            Command::NoteBroker(broker, finding) => self.note_broker(*broker, finding),
+            Command::TurnOnEligible => self.turn_on_eligible(),
+            Command::SetElectionRule(rule) => {
                 self.findings.rule = *rule;
                 Ok(None)
             }
-            K::DismissBroker(id) => self.dismiss(*id),
-            K::RaiseEpoch => {
+            Command::DismissBroker(id) => self.dismiss(*id),
+            Command::RaiseEpoch => {
                 self.mode().epoch_base = RAISED_BASE_MIN.max(self.mode().epoch_base + 1);
                 Ok(None)
             }
-            K::NoteSnapshot(incarnation) => {
+            Command::NoteSnapshot(incarnation) => {
                 self.mode().outdated.insert(*incarnation);
                 Ok(None)
             }
-            K::Announce(voter) => self.set_voter(voter.node, Some(voter)),
-            K::Retire(node) => self.set_voter(*node, None),
-            K::Trusted(change) => self.change(change, placed),
-            K::Register { broker, previous_epoch } => {
+            Command::Announce(voter) => self.set_voter(voter.node, Some(voter)),
+            Command::Retire(node) => self.set_voter(*node, None),
+            Command::Register { broker, previous_epoch } => {
                 self.register(broker, previous_epoch.map(RecordOffset::get))
             }
-            K::FailDirectories { broker, directories } => {
+            Command::FailDirectories { broker, directories } => {
                 self.fail_directories(*broker, directories)
             }
-            K::AssignDirectories { broker, replicas } => self.assign(*broker, replicas),
-            K::Cordon { broker, directories } => self.cordon(*broker, directories),
-            K::AlterConfigs { resource, changes, is_whole } => {
+            Command::AssignDirectories { broker, replicas } => self.assign(*broker, replicas),
+            Command::Cordon { broker, directories } => self.cordon(*broker, directories),
+            Command::AlterKafkaConfigs { resource, changes, is_whole } => {
                 self.alter_any(resource, changes, *is_whole, Route::Direct)
             }
-            K::ForwardConfigs { resource, changes, is_whole } => {
+            Command::ForwardConfigs { resource, changes, is_whole } => {
                 self.alter_any(resource, changes, *is_whole, Route::Forwarded)
             }
-            K::UpdateFeatures(changes) => self.update_features(changes),
-            K::ReassignEqually(change) => self.reassign_equally(change),
-            K::RegisterController(it) => {
+            Command::UpdateFeatures(changes) => self.update_features(changes),
+            Command::ReassignEqually(change) => self.reassign_equally(change),
+            Command::RegisterController(it) => {
                 self.mode().controllers.insert(it.id.get(), it.clone());
                 self.write_hidden(records::controller(it));
                 Ok(None)
             }
-            K::UnregisterController(id) => self.unregister_controller(id.get()),
-            K::Idle => self.idle(),
-            K::AlterAcls { acls, exist } => {
+            Command::UnregisterController(id) => self.unregister_controller(id.get()),
+            Command::Idle => self.idle(),
+            Command::AlterAcls { acls, exist } => {
                 self.secure(|it, now| Ok(it.alter_acls(acls, *exist, now)))
             }
-            K::AlterScram { user, changes } => self.alter_user(user, changes),
-            K::AlterQuotas { entity, changes } => {
+            Command::AlterScram { user, changes } => self.alter_user(user, changes),
+            Command::AlterQuotas { entity, changes } => {
                 self.secure(|it, _| Ok(it.alter_quotas(entity, changes)))
             }
-            K::CreateToken(token) => self.secure(|it, _| Ok(it.create_token(token))),
-            K::AlterToken { id, caller, now_ms, change } => {
+            Command::CreateToken(token) => self.secure(|it, _| Ok(it.create_token(token))),
+            Command::AlterToken { id, caller, now_ms, change } => {
                 self.secure(|it, _| it.alter_token(id, caller, *now_ms, *change))
             }
-            K::SweepTokens { now_ms } => self.secure(|it, _| Ok(it.sweep_tokens(*now_ms))),
+            Command::SweepTokens { now_ms } => self.secure(|it, _| Ok(it.sweep_tokens(*now_ms))),
         }
     }
 
@@ -312,22 +322,24 @@ impl Model {
     }
 
     /// The table "HTTP in Kafka mode" of `docs/kafka/mode.md`.
-    pub(super) fn would_harm_kafka(&self, change: &Change) -> bool {
+    pub(super) fn would_harm_kafka(&self, change: &Command) -> bool {
         let Some(kafka) = &self.kafka else { return false };
         let may_run = |broker: &BrokerRef| {
             self.live(broker)
                 .is_ok_and(|it| it.status != "FENCED" && it.registered_at >= kafka.first_offset)
         };
         match change {
-            Change::UnregisterBroker(UnregisterBroker { broker, .. })
-            | Change::UpdateBroker(UpdateBroker {
+            Command::UnregisterBroker(UnregisterBroker { broker, .. })
+            | Command::UpdateBroker(UpdateBroker {
                 broker,
                 status: Some(BrokerStatus::Closed),
                 ..
             }) => may_run(broker),
-            Change::RegisterBroker(_) | Change::UpdateBroker(_) | Change::AlterPartition(_) => true,
-            Change::CreateTopic(it) => it.layout.is_none() || it.name.as_str() == RESERVED,
-            Change::CreatePartition(it) if self.topic_uuids().contains(&it.topic) => {
+            Command::RegisterBroker(_) | Command::UpdateBroker(_) | Command::AlterPartition(_) => {
+                true
+            }
+            Command::CreateTopic(it) => it.layout.is_none() || it.name.as_str() == RESERVED,
+            Command::CreatePartition(it) if self.topic_uuids().contains(&it.topic) => {
                 it.partition_id.get() > self.partition_count(it.topic)
                     || it.replicas.is_empty()
                     || it.isr.as_ref().is_some_and(Vec::is_empty)

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | 0 | a [`NoOutput`] |
 //! | 4 | a command or an output of the machine, in the form of its version 1 |
-//! | 5 | a [`Label`], then the command, output or extension that it announces |
+//! | 5 | a [`Label`], then the command or the output that it announces |
 //!
 //! A value is labelled with the latest version whose fields it contains, and not with the active
 //! version. So a value without new fields has the same bytes in every version.
@@ -18,7 +18,7 @@ use super::caller::Source;
 use super::evidence::EvidenceChange;
 use super::since::in_form;
 use super::tokens::TokenChange;
-use super::{Applicant, Extension, Machine, Proposal, Version, Versions, predecessor};
+use super::{Applicant, Machine, Proposal, Version, Versions, predecessor};
 use crate::caught::catch_bug;
 use crate::codec::described::{BEYOND, Described, Describing};
 use crate::codec::mode::tagging_if;
@@ -39,7 +39,7 @@ pub enum Label {
     Resume { permanent_id: Uuid },
     /// A member reports its versions to another one, and asks for theirs. This is never in the log.
     Probe { directory: Uuid, versions: Versions },
-    /// An [`Extension`] follows, in the form of this version of the machine.
+    /// Like `Machine`, for a second list of commands. Only an own [`Encoding`] has one.
     Extension(u32),
     /// A [`TokenChange`] follows.
     Tokens,
@@ -68,6 +68,13 @@ impl NoOutput {
     pub fn of(output: &[u8]) -> Option<Self> {
         Parts::of_format(0, output)?.take().ok()
     }
+}
+
+/// A machine's own encoding of its commands.
+pub struct Encoding<C> {
+    /// Encodes a command for a cluster whose machine has this version.
+    pub encode: fn(&C, u32) -> Result<Bytes, Unfit>,
+    pub decode: fn(&[u8]) -> Result<C, DecodeError>,
 }
 
 /// The reason why a command must not enter the log.
@@ -130,7 +137,6 @@ pub enum Instruction<M: Machine> {
     Command(M::Command),
     /// A command with [`Label::Caller`].
     Attributed(Source, M::Command),
-    Extension(Box<dyn Extension<M>>),
     /// [`Label::Activate`], [`Label::Resume`], [`Label::Skip`] or [`Label::Evidence`].
     Library(Label),
     Tokens(TokenChange),
@@ -156,14 +162,12 @@ impl<M: Machine> Instruction<M> {
                 | Label::Skip { .. }
                 | Label::Evidence(_)),
             ) => Ok(Self::Library(label)),
-            Some(Label::Extension(version)) => {
-                Versions::of::<M>().check(Version::new(LABELLED, version.max(M::VERSION)))?;
-                decode_extension(version, bytes, M::read_extension).map(Self::Extension)
-            }
             Some(label @ Label::Tokens) => {
                 Ok(label.token_change(bytes)?.map_or(Self::Tick, Self::Tokens))
             }
-            _ => decode::<M, _>(bytes).map(Self::Command),
+            _ => M::ENCODING
+                .map_or_else(|| decode::<M, _>(bytes), |own| (own.decode)(bytes))
+                .map(Self::Command),
         }
     }
 
@@ -172,16 +176,15 @@ impl<M: Machine> Instruction<M> {
         if let Self::Attributed(source, _) = self { Some(source) } else { None }
     }
 
-    /// See [`Extension::applicant`].
+    /// See [`Machine::applicant`].
     pub(super) fn applicant(&self, machine: &M) -> Option<Applicant<'_>> {
-        if let Self::Extension(extension) = self { extension.applicant(machine) } else { None }
+        if let Self::Command(command) = self { machine.applicant(command) } else { None }
     }
 
     /// See [`Machine::growth_bytes`].
     pub fn growth_bytes(&self, machine: &M) -> u64 {
         match self {
             Self::Command(command) | Self::Attributed(_, command) => machine.growth_bytes(command),
-            Self::Extension(extension) => extension.growth_bytes(machine),
             Self::Tick | Self::Library(_) | Self::Tokens(_) => 0,
         }
     }
@@ -191,7 +194,6 @@ impl<M: Machine> Instruction<M> {
         match self {
             Self::Tick | Self::Tokens(_) => true,
             Self::Command(command) | Self::Attributed(_, command) => machine.is_brief(command),
-            Self::Extension(extension) => extension.is_brief(machine),
             Self::Library(_) => false,
         }
     }
@@ -215,10 +217,13 @@ pub(super) fn caller_label(bytes: &[u8]) -> Option<Result<(Source, &[u8]), Decod
 
 /// Encodes `command` for a cluster whose machine has the version `active`.
 pub fn encode_command<M: Machine>(command: &M::Command, active: u32) -> Result<Bytes, Unfit> {
-    verify_command::<M>(command, active).map(|verified| verified.bytes.into())
+    match M::ENCODING {
+        Some(own) => (own.encode)(command, active),
+        None => verify_command::<M>(command, active).map(|verified| verified.bytes.into()),
+    }
 }
 
-/// Like [`encode_command`], with the fingerprint.
+/// Like [`encode_command`] for a derived encoding, with the fingerprint.
 pub fn verify_command<M: Machine>(command: &M::Command, active: u32) -> Result<Verified, Unfit> {
     let introduced = catch_bug(|| M::version_of(command))
         .map_err(|panic| Unfit::Unreadable(format!("`version_of` panics: {panic}")))?;
@@ -229,37 +234,21 @@ pub fn verify_command<M: Machine>(command: &M::Command, active: u32) -> Result<V
     }
 }
 
-/// Like [`encode_command`], for an extension. A decoded extension cannot be compared with the
-/// original. So this checks only that no field is left out.
-pub fn encode_extension<M: Machine>(
-    extension: &(impl Extension<M> + Serialize),
+/// Encodes the `value` of an own [`Encoding`], which the version `introduced` has added. This checks
+/// only that no field is left out. Version 1 has no `label`.
+pub fn encode_own(
+    value: &impl Serialize,
+    label: fn(u32) -> Label,
+    introduced: u32,
     active: u32,
 ) -> Result<Bytes, Unfit> {
-    let (plain, form) =
-        in_form(active, || tagging_if(false, || round_trip::write_whole(extension)));
-    let plain = plain.map_err(|cause| {
-        Unfit::Unreadable(format!("the extension cannot be read back: {cause}"))
-    })?;
-    // Version 1 may be stored in format 4, which has no labels.
-    let introduced = extension.version().max(2);
+    let (plain, form) = in_form(active, || tagging_if(false, || round_trip::write_whole(value)));
+    let plain = plain
+        .map_err(|cause| Unfit::Unreadable(format!("the command cannot be read back: {cause}")))?;
     match form.lost.unwrap_or(1).max(introduced) {
         needed if needed > active => Err(Unfit::TooNew(needed)),
-        _ => {
-            let label = Label::Extension(form.written.max(introduced));
-            Ok([&label.encode(), &plain[1..]].concat().into())
-        }
+        _ => Ok(labelled(plain, label, form.written.max(introduced)).into()),
     }
-}
-
-/// Decodes `bytes`, which have the label of an extension of this `version`.
-pub fn decode_extension<'a, T>(
-    version: u32,
-    bytes: &'a [u8],
-    read: impl FnOnce(&mut Parts<'a>) -> Result<T, DecodeError>,
-) -> Result<T, DecodeError> {
-    let mut parts = Label::Extension(version).rest_of(bytes)?;
-    let extension = in_form(version, || read(&mut parts)).0?;
-    parts.end().map(|()| extension)
 }
 
 /// Encodes `change`, for a cluster of format 5 or later.
@@ -288,7 +277,10 @@ pub(super) fn verify<M: Machine, T: Serialize + DeserializeOwned>(
         "Remove the cause, or set `Machine::SELF_DESCRIBING`"
     };
     let verified = match verified {
-        Ok(it) => Ok(Verified { bytes: labelled(it.bytes, form.written.max(oldest)), ..it }),
+        Ok(it) => Ok(Verified {
+            bytes: labelled(it.bytes, Label::Machine, form.written.max(oldest)),
+            ..it
+        }),
         Err(cause) => Err(format!("`{}` cannot be read back: {cause}. {cure}", name_of::<T>())),
     };
     (verified, form.lost)
@@ -296,6 +288,9 @@ pub(super) fn verify<M: Machine, T: Serialize + DeserializeOwned>(
 
 /// Encodes `command` at the newest version, without reading it back.
 pub(super) fn encode_unverified<M: Machine>(command: &M::Command) -> Bytes {
+    if let Some(own) = M::ENCODING {
+        return (own.encode)(command, M::VERSION).expect("the newest version has every command");
+    }
     let (plain, form) = in_form(M::VERSION, || {
         if M::SELF_DESCRIBING {
             codec::encode_versioned(&Describing(command))
@@ -303,16 +298,26 @@ pub(super) fn encode_unverified<M: Machine>(command: &M::Command) -> Bytes {
             codec::encode_versioned(command)
         }
     });
-    let bytes = labelled(plain, form.written.max(M::version_of(command)));
+    let bytes = labelled(plain, Label::Machine, form.written.max(M::version_of(command)));
     if M::CALLER_SINCE.is_some() { Source::Service.label(&bytes) } else { bytes.into() }
 }
 
-fn labelled(plain: Vec<u8>, version: u32) -> Vec<u8> {
-    if version <= 1 { plain } else { [&Label::Machine(version).encode(), &plain[1..]].concat() }
+fn labelled(plain: Vec<u8>, label: fn(u32) -> Label, version: u32) -> Vec<u8> {
+    if version <= 1 { plain } else { [&label(version).encode(), &plain[1..]].concat() }
 }
 
 /// Decodes a command or an output of the machine `M`.
 pub fn decode<M: Machine, T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    decode_with::<M, _>(bytes, |parts| {
+        if M::SELF_DESCRIBING { parts.take().map(|Described(it)| it) } else { parts.take() }
+    })
+}
+
+/// Lets `read` decode the value after the label of `bytes`, in the form of the label's version.
+pub fn decode_with<M: Machine, T>(
+    bytes: &[u8],
+    read: impl FnOnce(&mut Parts<'_>) -> Result<T, DecodeError>,
+) -> Result<T, DecodeError> {
     if let Some(NoOutput::Unreadable(reason)) = NoOutput::of(bytes) {
         return Err(DecodeError::corrupt(reason));
     }
@@ -321,6 +326,7 @@ pub fn decode<M: Machine, T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Decode
         None => (1, Parts::of(bytes)?),
         Some(mut parts) => match parts.take() {
             Ok(Label::Machine(version)) => (version, parts),
+            Ok(Label::Extension(version)) if M::ENCODING.is_some() => (version, parts),
             Ok(label) => return Err(DecodeError::corrupt(format!("{label:?} is no command"))),
             Err(_) => return Err(DecodeError::NewerVersion { found: LABELLED }),
         },
@@ -328,9 +334,7 @@ pub fn decode<M: Machine, T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Decode
     if version > M::VERSION {
         Versions::of::<M>().check(Version::new(LABELLED, version))?;
     }
-    let take =
-        || if M::SELF_DESCRIBING { parts.take().map(|Described(it)| it) } else { parts.take() };
-    let value = in_form(version, take).0?;
+    let value = in_form(version, || read(&mut parts)).0?;
     parts.end()?;
     Ok(value)
 }

@@ -63,7 +63,7 @@ pub struct IdempotencyKey {
     pub retry_age: Option<Duration>,
 }
 
-/// The sender of an [`Extension`](super::Extension), as far as its key is concerned.
+/// The sender of a command, as far as its key is concerned.
 #[derive(Clone, Copy, Debug)]
 #[doc(hidden)]
 pub struct Applicant<'a> {

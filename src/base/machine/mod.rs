@@ -62,7 +62,6 @@ pub mod command;
 mod credentials;
 pub mod evidence;
 pub mod examination;
-mod extension;
 mod floor;
 mod history;
 mod idempotency;
@@ -79,7 +78,6 @@ mod tests;
 mod time;
 pub mod tokens;
 
-pub use self::extension::Extension;
 pub use self::floor::Floor;
 pub use self::idempotency::Applicant;
 pub use self::inspect::Inspect;
@@ -188,6 +186,10 @@ pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
     #[doc(hidden)]
     const FLOOR: Option<Floor> = None;
 
+    /// Replaces the encoding of commands that serde derives.
+    #[doc(hidden)]
+    const ENCODING: Option<command::Encoding<Self::Command>> = None;
+
     /// A change. The proposer chooses all values that could differ between nodes, such as new ids
     /// and random numbers, and stores them in the command.
     type Command: Serialize + DeserializeOwned + Send + Sync + 'static;
@@ -206,8 +208,8 @@ pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
     /// rules of `apply` hold here, too. It needs [`CALLER_SINCE`](Self::CALLER_SINCE).
     ///
     /// A command has a caller if it is proposed by the handler of an HTTP request, also by your own
-    /// routes. Other commands, such as timers and the results of effects, go to `apply`. So do
-    /// extensions. A command with a caller is applied in one part.
+    /// routes. Other commands, such as timers and the results of effects, go to `apply`. A
+    /// command with a caller is applied in one part.
     ///
     /// ```
     /// # use yakt_base as yakt;
@@ -273,15 +275,11 @@ pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
         1
     }
 
-    /// Decodes an [`Extension`], if this machine has any.
-    ///
-    /// # Errors
-    ///
-    /// When the bytes encode none.
+    /// The owner of the idempotency key of `command`, if the command names its sender.
     #[doc(hidden)]
-    fn read_extension(parts: &mut Parts<'_>) -> Result<Box<dyn Extension<Self>>, DecodeError> {
-        let _ = parts;
-        Err(DecodeError::corrupt("this machine has no extensions"))
+    fn applicant<'a>(&self, command: &'a Self::Command) -> Option<Applicant<'a>> {
+        let _ = command;
+        None
     }
 
     /// Converts the state from the previous version to `version`, at the log entry that activates

@@ -52,8 +52,8 @@ impl Proposal {
         Self { clock, key, command: Some(command::encode_unverified::<M>(command)) }
     }
 
-    /// The command for the machine `M`. `None` for a tick, an extension, and an entry of the
-    /// library itself, such as an upgrade.
+    /// The command for the machine `M`. `None` for a tick, and for an entry of the library itself,
+    /// such as an upgrade.
     ///
     /// # Errors
     ///

@@ -218,7 +218,6 @@ impl<M: Machine> Replicated<M> {
             (Instruction::Attributed(Source::Client(caller), command), _) => {
                 Progress::Done(self.machine.apply_as(stamp, &caller.into(), &command))
             }
-            (Instruction::Extension(extension), _) => extension.begin(&mut self.machine, stamp),
         };
         match progress {
             Progress::Done(output) => Applying::Done(self.answer(stamp, keys, &output)),

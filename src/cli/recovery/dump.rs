@@ -74,8 +74,8 @@ async fn print_log<S: Extension>(dir: &Path, until: u64, json: Json) -> Result<(
     for entry in survivor.log().iter().take_while(|entry| entry.log_id.index <= until) {
         let Some(proposal) = proposal_of(entry).filter(|it| it.command.is_some()) else { continue };
         let (index, term) = (entry.log_id.index, entry.log_id.leader_id.term);
-        let content =
-            catch_bug(|| S::show_entry(proposal, json)).unwrap_or_else(|panic| Err(panic.into()));
+        let content = catch_bug(|| show_entry::<S::Machine>(proposal, json))
+            .unwrap_or_else(|panic| Err(panic.into()));
         let (kind, content) =
             content.unwrap_or_else(|error| ("unreadable", json!(error.to_string()).to_string()));
         let line = format!(
@@ -93,7 +93,7 @@ async fn print_log<S: Extension>(dir: &Path, until: u64, json: Json) -> Result<(
 }
 
 /// The kind of `proposal`, and its content as JSON.
-pub fn show_entry<M: Machine>(
+pub(crate) fn show_entry<M: Machine>(
     proposal: &Proposal,
     json: Json,
 ) -> Result<(&'static str, String), Failure> {
@@ -110,7 +110,6 @@ pub fn show_entry<M: Machine>(
         Instruction::Library(Label::Evidence(change)) => ("evidence", json.of(&change)?),
         Instruction::Library(_) => ("other", json.of("a restore or a recovery")?),
         Instruction::Tokens(_) => ("other", json.of("a change of tokens")?),
-        Instruction::Extension(_) => ("other", json.of("an extension")?),
         Instruction::Tick => ("other", json.of("a tick")?),
     })
 }

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io::{self, IsTerminal, Read};
 use std::path::Path;
 
-use yakt_base::machine::{Machine, Proposal, Replicated, Timestamp, Version};
+use yakt_base::machine::{Machine, Replicated, Timestamp, Version};
 use yakt_base::program_name::PROGRAM;
 use yakt_cluster::env::{Env, TokioEnv};
 use yakt_cluster::node::Incompatible;
@@ -35,14 +35,6 @@ pub trait Extension: Service {
 
     /// The names of the types whose values `inspect` hides.
     const SECRETS: &[&str] = &["Secret"];
-
-    /// The kind of `proposal`, and its content as JSON.
-    fn show_entry(
-        proposal: &Proposal,
-        json: json::Json,
-    ) -> Result<(&'static str, String), Failure> {
-        dump::show_entry::<Self::Machine>(proposal, json)
-    }
 
     /// The advice for a restore or a recovery of this state.
     fn advice(_: &Self::Machine) -> Option<&'static str> {

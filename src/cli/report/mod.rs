@@ -94,7 +94,7 @@ impl<S: recovery::Extension> Redaction<S::Machine> for Unredacted<S> {
         let proposal =
             Proposal { command: Some(command.clone()), ..Proposal::tick(Timestamp::ZERO) };
         let json = Json { is_one_line: true, secrets: &[] };
-        let shown = catch_bug(|| S::show_entry(&proposal, json));
+        let shown = catch_bug(|| recovery::dump::show_entry::<S::Machine>(&proposal, json));
         let text = shown.ok().and_then(Result::ok).map_or("unreadable".to_owned(), |it| it.1);
         Ok((command.clone(), text))
     }

@@ -5,7 +5,6 @@
 
 use bytes::Bytes;
 use yakt_base::machine::caller::{Source, StoredCaller};
-use yakt_base::machine::command::Label;
 use yakt_base::machine::{Machine, Version};
 
 use super::error::ProposeError;
@@ -51,9 +50,6 @@ impl<E: Env> Member<E> {
         source: Source,
         deadline: rt::Instant<E>,
     ) -> Result<Bytes, ProposeError> {
-        if matches!(Label::of(&command), Some(Label::Extension(_))) {
-            return Ok(command);
-        }
         let needed = Version::with_callers(since);
         let mut active = self.active_version();
         if !active.includes(needed) {

@@ -100,7 +100,6 @@ impl<E: Env, M: Machine> MachineType<E> for TypeOf<M> {
             Ok(
                 Instruction::Command(_)
                 | Instruction::Attributed(..)
-                | Instruction::Extension(_)
                 | Instruction::Tokens(_)
                 | Instruction::Library(Label::Evidence(_)),
             ) => Ok(()),

@@ -49,8 +49,8 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use uuid::Uuid;
-use yakt_base::machine::command::{encode_command, encode_extension};
-use yakt_base::machine::{Extension, IdempotencyKey, Machine, Timestamp, Version};
+use yakt_base::machine::command::encode_command;
+use yakt_base::machine::{IdempotencyKey, Machine, Timestamp, Version};
 
 use crate::env::{Env, rt};
 
@@ -357,35 +357,12 @@ impl<E: Env, M: Machine> Node<E, M> {
         key: Option<IdempotencyKey>,
         limit: Duration,
     ) -> Result<M::Output, ProposeError> {
-        self.submit(&|active| encode_command::<M>(command, active), key, limit).await
-    }
-
-    /// Like [`propose`](Self::propose), for an [`Extension`].
-    ///
-    /// # Errors
-    ///
-    /// See [`ProposeError`].
-    #[doc(hidden)]
-    pub async fn propose_extension(
-        &self,
-        extension: &(impl Extension<M> + serde::Serialize),
-        key: Option<IdempotencyKey>,
-        limit: Duration,
-    ) -> Result<M::Output, ProposeError> {
-        self.submit(&|active| encode_extension(extension, active), key, limit).await
-    }
-
-    async fn submit(
-        &self,
-        command: propose::Encoder<'_>,
-        key: Option<IdempotencyKey>,
-        limit: Duration,
-    ) -> Result<M::Output, ProposeError> {
         let _request = self.parts.setup.take_request().ok_or(ProposeError::Stopping)?;
         let _permit = self.parts.setup.proposal_permit()?;
         let deadline = rt::now::<E>() + limit;
         let member = self.started(deadline).await.ok_or(ProposeError::NoLeader)?;
-        let command = member.encode(command, deadline).await?;
+        let command =
+            member.encode(&|active| encode_command::<M>(command, active), deadline).await?;
         let command = member.attribute::<M>(command, deadline).await?;
         let applied = member.submit(Some(command), key, deadline).await?;
         member.output::<M>(&applied)

@@ -43,3 +43,10 @@ impl Certificate {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Untrusted(pub(super) String);
+
+impl Untrusted {
+    /// Whether a connection has failed with `error` because a certificate was not accepted.
+    pub(crate) fn is_cause_of(error: &std::io::Error) -> bool {
+        error.get_ref().is_some_and(<dyn std::error::Error + Send + Sync>::is::<Self>)
+    }
+}

@@ -15,7 +15,6 @@ use yakt_metadata::{
 
 use super::answer::answer;
 use super::extract::{BrokerPath, Consistency, Query};
-use super::later_fields::completed;
 use super::owner::check_owner;
 use super::pages::Pages;
 use super::placeholder::ServerField;
@@ -25,7 +24,7 @@ use super::record::{Body, RecordRequest};
 use super::schema::{
     ActiveBrokers, BrokerEnvelope, BrokerList, READ, RegistrationChangeEnvelope, WRITE, rejections,
 };
-use super::write::{Bare, WriteParams, changed, creation};
+use super::write::{Bare, WriteParams, changed, creation, replied};
 use crate::api::{RegisterBrokerRequest, UpdateBrokerRequest};
 use crate::service::Service;
 
@@ -88,7 +87,7 @@ pub(super) async fn register<E: Env>(
 ) -> Result<Response, Problem> {
     check_owner(&service, &caller, request.broker_id).await?;
     let status = creation(&options);
-    answer(status, &service.register_broker(request, options).await?)
+    replied(status, service.register_broker(request, options).await?)
 }
 
 impl RecordRequest for UpdateBrokerRequest {
@@ -134,7 +133,7 @@ pub(super) async fn update<E: Env>(
     if let Some(broker) = request.broker_id.or(request.uuid.map(BrokerRef::Uuid)) {
         check_owner(&service, &caller, broker).await?;
     }
-    changed(&service.update_broker(request, options).await?)
+    changed(service.update_broker(request, options).await?)
 }
 
 /// Unregister a broker
@@ -163,7 +162,7 @@ pub(super) async fn unregister<E: Env>(
     Bare(options): Bare,
 ) -> Result<Response, Problem> {
     check_owner(&service, &caller, broker).await?;
-    changed(&service.unregister_broker(broker, options).await?)
+    changed(service.unregister_broker(broker, options).await?)
 }
 
 /// List the brokers whose status is ALIVE
@@ -183,12 +182,10 @@ pub(super) async fn active<E: Env>(
     Query(query, ..): Query<Consistency>,
 ) -> Result<Response, Problem> {
     let image = query.read_with_time(&service).await?;
-    let brokers: Vec<_> = image.state.active_brokers().cloned().collect();
+    let brokers: Vec<_> =
+        image.state.active_brokers().map(|it| image.state.with_cordons(it)).collect();
     let (offset, name) = (image.state.last_stamp(), RegisterBrokerRecord::NAME);
-    Pages::of_list(offset, name, brokers.into_iter())?
-        .completed_from(&image.state)
-        .respond(service.queue())
-        .await
+    Pages::of_list(offset, name, brokers.into_iter())?.respond(service.queue()).await
 }
 
 /// List all brokers except unregistered ones
@@ -208,12 +205,9 @@ pub(super) async fn list<E: Env>(
     Query(query, ..): Query<Consistency>,
 ) -> Result<Response, Problem> {
     let image = query.read_with_time(&service).await?;
-    let brokers: Vec<_> = image.state.brokers().cloned().collect();
+    let brokers: Vec<_> = image.state.brokers().map(|it| image.state.with_cordons(it)).collect();
     let (offset, name) = (image.state.last_stamp(), RegisterBrokerRecord::NAME);
-    Pages::of_list(offset, name, brokers.into_iter())?
-        .completed_from(&image.state)
-        .respond(service.queue())
-        .await
+    Pages::of_list(offset, name, brokers.into_iter())?.respond(service.queue()).await
 }
 
 /// Read a broker, even an unregistered one
@@ -236,8 +230,5 @@ pub(super) async fn by_id<E: Env>(
         let detail = format!("there is no broker {broker}");
         Problem::new(code_of(RejectionCode::UnknownBroker), detail)
     })?;
-    match completed(&image.state, &record.clone().into()) {
-        Some(whole) => answer(StatusCode::OK, &whole),
-        None => answer(StatusCode::OK, &record),
-    }
+    answer(StatusCode::OK, &image.state.with_cordons(record))
 }

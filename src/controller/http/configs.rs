@@ -14,7 +14,6 @@ use yakt_cluster::http::description::{BODY, refusals};
 use yakt_metadata::{ConfigDescription, RejectionCode, ResourceType};
 
 use super::extract::{Consistency, Query};
-use super::later_fields::OfConfig;
 use super::problems::{code_of, problem_of};
 use super::schema::{ConfigEnvelope, READ, WRITE, rejections};
 use super::write::{Write, WriteParams, changed};
@@ -61,7 +60,7 @@ pub(super) async fn alter<E: Env>(
     if request.resource_type != ResourceType::Topic && !caller.role().meets(Need::Admin) {
         return Err(caller.forbidden("change the configs of brokers; that needs the role admin"));
     }
-    changed(&service.alter_configs(request, options).await?)
+    changed(service.alter_configs(request, options).await?)
 }
 
 /// The topic or broker whose configs are described.
@@ -96,15 +95,7 @@ pub(super) struct Configs<'a> {
     offset: Timestamp,
     /// Every config that the resource can have, sorted by name.
     #[schema(value_type = Vec<ConfigDescription>)]
-    configs: Vec<Described<'a>>,
-}
-
-#[derive(Serialize)]
-struct Described<'a> {
-    #[serde(flatten)]
-    released: ConfigDescription<'a>,
-    #[serde(flatten)]
-    later: OfConfig,
+    configs: Vec<ConfigDescription<'a>>,
 }
 
 /// Describe the configs of a topic or broker
@@ -136,11 +127,7 @@ pub(super) async fn describe<E: Env>(
     let configs =
         configs.ok_or_else(|| Problem::new(code_of(code), format!("there is no {resource}")))?;
     let answer = || {
-        let complete = |released| Described {
-            later: OfConfig::of(&image.state, &resource, &released),
-            released,
-        };
-        let configs = configs.map(complete).collect();
+        let configs = configs.collect();
         Json(Configs { offset: image.state.last_stamp(), configs }).into_response()
     };
     Ok(service.queue().run(answer).await)

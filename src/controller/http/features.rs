@@ -46,7 +46,7 @@ pub(super) async fn update<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<UpdateFeatureRequest>,
 ) -> Result<Response, Problem> {
-    changed(&service.update_feature(request, options).await?)
+    changed(service.update_feature(request, options).await?)
 }
 
 /// The features that this release supports.

@@ -12,8 +12,8 @@ use yakt_cluster::http::{cluster_description, description};
 
 use super::{
     broker_work, brokers, configs, console, features, guard_rails, healing, history, jobs, kafka,
-    later_fields, metrics, mgmt, migration, openapi, overview, partition_list, partitions,
-    problems, producers, repair, risks, roles, scram, sessions, stop, topics, watch,
+    metrics, mgmt, migration, openapi, overview, partition_list, partitions, problems, producers,
+    repair, risks, roles, scram, sessions, stop, topics, watch,
 };
 
 #[derive(OpenApi)]
@@ -139,7 +139,6 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
             answers.insert("200".to_owned(), checked.into());
         }
     }
-    later_fields::describe(&mut document);
     description::add_roles(&mut document, roles::all());
     description::text(&document, &problems::codes(), &KEYS)
 });

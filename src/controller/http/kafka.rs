@@ -60,7 +60,7 @@ pub(super) async fn enable<E: Env>(
     State(service): State<Service<E>>,
     Bare(options): Bare,
 ) -> Result<Response, Problem> {
-    changed(&service.enable_kafka(options).await?)
+    changed(service.enable_kafka(options).await?)
 }
 
 /// List Kafka's delegation tokens

@@ -59,7 +59,6 @@ mod healing;
 mod history;
 mod jobs;
 mod kafka;
-mod later_fields;
 mod metrics;
 mod mgmt;
 mod migration;

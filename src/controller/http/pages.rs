@@ -14,9 +14,8 @@ use serde::Serialize;
 use serde_json::Value;
 use yakt_base::machine::{Position, Timestamp};
 use yakt_cluster::http::Problem;
-use yakt_metadata::{Deleted, Deletions, Diff, Image, Record, Records, State};
+use yakt_metadata::{Deleted, Deletions, Diff, Image, Record, Records};
 
-use super::later_fields::completed;
 use crate::service::WorkQueue;
 
 /// A page ends as soon as it has at least this many bytes. Records are never split.
@@ -40,8 +39,6 @@ pub(super) struct Pages {
     has_gaps: bool,
     /// Whether the reader may see the configs of plug-ins.
     is_for_admin: bool,
-    /// The state that has the later fields of the records.
-    source: Option<Box<State>>,
 }
 
 type Lists = Vec<(&'static str, List)>;
@@ -154,7 +151,6 @@ impl Pages {
             over: false,
             has_gaps: false,
             is_for_admin: false,
-            source: None,
         })
     }
 
@@ -166,12 +162,6 @@ impl Pages {
     /// These pages, for a reader with or without the role `admin`.
     pub(super) fn for_admin(self, is_for_admin: bool) -> Self {
         Self { is_for_admin, ..self }
-    }
-
-    /// These pages, with the later fields that their records have in `state`.
-    pub(super) fn completed_from(self, state: &State) -> Self {
-        let has_any = state.kafka().is_some() || state.below_min_isr_count() > 0;
-        Self { source: has_any.then(|| Box::new(state.clone())), ..self }
     }
 
     /// The answer to a request. Each page waits in `queue` for its turn.
@@ -203,12 +193,6 @@ impl Pages {
             }
             self.preceded = !matches!(next, Next::List(..) | Next::Member(..));
             match next {
-                Next::Item(Item::Record(record))
-                    if let Some(whole) =
-                        self.source.as_ref().and_then(|it| completed(it, &record)) =>
-                {
-                    serde_json::to_writer(&mut *page, &whole)?;
-                }
                 Next::Item(Item::Record(record)) if !self.is_for_admin => {
                     serde_json::to_writer(&mut *page, &record.concealed().unwrap_or(record))?;
                 }
@@ -281,7 +265,7 @@ mod tests {
     use serde_json::json;
     use yakt_base::machine::Replicated;
     use yakt_metadata::{
-        Audience, BrokerId, Change, CreateTopic, DeletedBroker, Fields, RegisterBrokerRecord,
+        Audience, BrokerId, Command, CreateTopic, DeletedBroker, Fields, RegisterBrokerRecord,
         SnapshotKind, State, Uuid,
     };
 
@@ -292,9 +276,9 @@ mod tests {
         let mut state = Replicated::<State>::default();
         for topic in 0..topics {
             let name = format!("topic-{topic}").parse().unwrap();
-            let change = Change::CreateTopic(CreateTopic::empty(Uuid::from_u128(topic), name));
+            let change = Command::CreateTopic(CreateTopic::empty(Uuid::from_u128(topic), name));
             let clock = Timestamp::from_micros(u64::try_from(topic).unwrap());
-            state.run(clock, &change).unwrap();
+            state.run(clock, &change.into()).unwrap();
         }
         state
     }

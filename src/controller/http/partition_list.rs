@@ -97,8 +97,5 @@ pub(super) async fn list<E: Env>(
         (TopicRecord::NAME, Box::new(page.topics.into_iter())),
         (PartitionRecord::NAME, Box::new(page.partitions.into_iter())),
     ];
-    Pages::of_lists(page.time, next, lists)?
-        .completed_from(&view.state)
-        .respond(service.queue())
-        .await
+    Pages::of_lists(page.time, next, lists)?.respond(service.queue()).await
 }

@@ -12,14 +12,13 @@ use yakt_cluster::http::fields::names_of;
 use yakt_cluster::http::{Code, Problem};
 use yakt_metadata::{Fields, PartitionId, PartitionRecord, ReassignPartition, RejectionCode, Uuid};
 
-use super::answer::answer;
 use super::extract::{Consistency, Query};
 use super::owner::check_owner;
 use super::pages::Pages;
 use super::problems::WRONG_RECORD;
 use super::record::{Body, RecordRequest};
 use super::schema::{PartitionEnvelope, PartitionList, READ, WRITE, rejections};
-use super::write::{Incoming, Write, WriteParams, changed, creation};
+use super::write::{Incoming, Write, WriteParams, changed, creation, replied};
 use crate::api::{
     AlterPartitionRequest, CreatePartitionRequest, ElectLeadersRequest, Replicas, uuids,
 };
@@ -124,7 +123,7 @@ pub(super) async fn create<E: Env>(
     Body(request, options): PartitionBody,
 ) -> Result<Response, Problem> {
     let status = creation(&options);
-    answer(status, &service.create_partition(request, options).await?)
+    replied(status, service.create_partition(request, options).await?)
 }
 
 /// Change the ISR of a partition
@@ -153,7 +152,7 @@ pub(super) async fn alter<E: Env>(
     Write(request, options): Write<AlterPartitionRequest>,
 ) -> Result<Response, Problem> {
     check_owner(&service, &caller, request.broker_id).await?;
-    changed(&service.alter_partition(request, options).await?)
+    changed(service.alter_partition(request, options).await?)
 }
 
 /// Elect leaders of partitions
@@ -181,7 +180,7 @@ pub(super) async fn elect<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<ElectLeadersRequest>,
 ) -> Result<Response, Problem> {
-    changed(&service.elect_leaders(request, options).await?)
+    changed(service.elect_leaders(request, options).await?)
 }
 
 /// Move a partition to other brokers
@@ -225,7 +224,7 @@ pub(super) async fn reassign<E: Env>(
     }
     let (ReassignBody { topic, partition_id, replicas, force }, options) = write.finish()?;
     let change = ReassignPartition { topic, partition_id, replicas: replicas.map(|it| it.0) };
-    changed(&service.reassign_partition(change, force == Some(true), options).await?)
+    changed(service.reassign_partition(change, force == Some(true), options).await?)
 }
 
 /// List the partitions that are being moved
@@ -246,8 +245,5 @@ pub(super) async fn reassignments<E: Env>(
 ) -> Result<Response, Problem> {
     let image = query.read_with_time(&service).await?;
     let (offset, partitions) = (image.state.last_stamp(), image.state.reassigned_partitions());
-    Pages::of_list(offset, PartitionRecord::NAME, partitions)?
-        .completed_from(&image.state)
-        .respond(service.queue())
-        .await
+    Pages::of_list(offset, PartitionRecord::NAME, partitions)?.respond(service.queue()).await
 }

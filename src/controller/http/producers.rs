@@ -12,7 +12,6 @@ use yakt_metadata::{
     Fields, ProducerId, ProducerIdBlockRecord, ProducerIdsRecord, Record, Records, RejectionCode,
 };
 
-use super::answer::answer;
 use super::extract::{Consistency, PageLimit, Query};
 use super::owner::check_owner;
 use super::pages::Pages;
@@ -22,7 +21,7 @@ use super::record::{Body, RecordRequest};
 use super::schema::{
     ProducerEnvelope, ProducerIdBlockEnvelope, ProducerPage, READ, WRITE, rejections,
 };
-use super::write::{Write, WriteParams, creation};
+use super::write::{Write, WriteParams, creation, replied};
 use crate::api::{AllocateProducerIdsRequest, RegisterProducerRequest};
 use crate::service::Service;
 
@@ -71,7 +70,7 @@ pub(super) async fn register<E: Env>(
 ) -> Result<Response, Problem> {
     check_owner(&service, &caller, request.broker_id).await?;
     let status = creation(&options);
-    answer(status, &service.register_producer(request, options).await?)
+    replied(status, service.register_producer(request, options).await?)
 }
 
 /// Give a broker a block of 1000 producer ids
@@ -100,7 +99,7 @@ pub(super) async fn allocate<E: Env>(
 ) -> Result<Response, Problem> {
     check_owner(&service, &caller, request.broker_id).await?;
     let status = creation(&options);
-    answer(status, &service.allocate_producer_ids(request, options).await?)
+    replied(status, service.allocate_producer_ids(request, options).await?)
 }
 
 /// The producers to list.

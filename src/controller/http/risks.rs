@@ -39,7 +39,7 @@ pub(super) async fn alter_rule<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<AlterElectionRuleRequest>,
 ) -> Result<StatusCode, Problem> {
-    service.write_for_kafka(&Command::SetElectionRule(request.rule), options).await?;
+    service.write(Command::SetElectionRule(request.rule), options).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -60,6 +60,6 @@ pub(super) async fn dismiss<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<DismissBrokerRequest>,
 ) -> Result<StatusCode, Problem> {
-    service.write_for_kafka(&Command::DismissBroker(request.broker_id), options).await?;
+    service.write(Command::DismissBroker(request.broker_id), options).await?;
     Ok(StatusCode::NO_CONTENT)
 }

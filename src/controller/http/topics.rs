@@ -24,7 +24,7 @@ use super::schema::{
     PartitionEnvelope, READ, RemovedTopicEnvelope, TopicAndPartitions, TopicEnvelope, TopicList,
     WRITE, rejections,
 };
-use super::write::{Bare, Write, WriteParams, changed, creation};
+use super::write::{Bare, Write, WriteParams, changed, creation, replied};
 use crate::api::{CreatePartitionsRequest, CreateTopicRequest};
 use crate::service::{Service, find_topic};
 
@@ -88,7 +88,7 @@ pub(super) async fn create<E: Env>(
 ) -> Result<Response, Problem> {
     options.validate_only |= request.validate_only == Some(true);
     let status = creation(&options);
-    answer(status, &service.create_topic(request, options).await?)
+    replied(status, service.create_topic(request, options).await?)
 }
 
 /// Read a topic
@@ -207,10 +207,7 @@ pub(super) async fn describe<E: Env>(
         (TopicRecord::NAME, Box::new(topic.map(Record::from))),
         (PartitionRecord::NAME, Box::new(partitions.map(Record::from))),
     ];
-    Pages::of_lists(image.state.last_stamp(), next, lists)?
-        .completed_from(&image.state)
-        .respond(service.queue())
-        .await
+    Pages::of_lists(image.state.last_stamp(), next, lists)?.respond(service.queue()).await
 }
 
 /// Add partitions to a topic
@@ -235,7 +232,7 @@ pub(super) async fn add_partitions<E: Env>(
     Write(request, options): Write<CreatePartitionsRequest>,
 ) -> Result<Response, Problem> {
     let status = creation(&options);
-    answer(status, &service.create_partitions(request, options).await?)
+    replied(status, service.create_partitions(request, options).await?)
 }
 
 /// Delete a topic with its partitions and configs
@@ -261,5 +258,5 @@ pub(super) async fn delete<E: Env>(
     PathText(topic): PathText,
     Bare(options): Bare,
 ) -> Result<Response, Problem> {
-    changed(&service.delete_topic(&topic, options).await?)
+    changed(service.delete_topic(&topic, options).await?)
 }

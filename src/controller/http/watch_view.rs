@@ -1,6 +1,6 @@
 //! The form in which one watcher sees the entries.
 //!
-//! By default, a watcher gets the released records. A *complete* watch adds the later fields and
+//! By default, a watcher gets the records that polls have. A *complete* watch adds the fields and
 //! kinds of Kafka mode. It shows no password and no key, and shows security only to an admin.
 
 use serde::Serialize;
@@ -20,7 +20,7 @@ const NO_OP: &str = "NoOpRecord";
 #[derive(Serialize)]
 #[serde(untagged)]
 pub(super) enum Shown {
-    Released(Record),
+    Plain(Record),
     Complete(Value),
 }
 
@@ -51,11 +51,11 @@ impl WatchView {
 
     /// The current objects. Those of later kinds have the time of the last change.
     pub(super) fn objects(&self, state: &State) -> impl Iterator<Item = Option<Shown>> {
-        let released = self.filter.candidates(state).map(|record| {
+        let plain = self.filter.candidates(state).map(|record| {
             if self.is_complete {
                 return self.shown(state, &state.entry_of(&record), record.timestamp());
             }
-            self.filter.wants(state, &record).then(|| Shown::Released(self.concealed(record)))
+            self.filter.wants(state, &record).then(|| Shown::Plain(self.concealed(record)))
         });
         let kafka = state.kafka().filter(|_| self.is_complete).into_iter();
         let later =
@@ -63,7 +63,7 @@ impl WatchView {
         let later = later.map(|entry| {
             (!self.hides(&entry)).then(|| self.shown(state, &entry, state.last_change()))?
         });
-        released.chain(later)
+        plain.chain(later)
     }
 
     fn concealed(&self, record: Record) -> Record {
@@ -82,12 +82,12 @@ impl WatchView {
                 if self.hides(entry) { &Entry::Idle } else { entry },
                 json!(record),
             )),
-            None => Shown::Released(record),
+            None => Shown::Plain(record),
         })
     }
 }
 
-/// Completes the `envelope` of the released record of `entry`.
+/// Completes the `envelope` of the record of `entry`.
 fn complete(kafka: &KafkaMode, entry: &Entry, mut envelope: Value) -> Value {
     let known = &mut envelope["fields"];
     let (name, fields) = match entry {

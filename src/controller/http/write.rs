@@ -18,7 +18,7 @@ use yakt_cluster::http::fields::{Reading, names_of};
 use yakt_cluster::http::idempotency::key_of;
 use yakt_cluster::http::validation::{self, Validation};
 use yakt_cluster::http::{Code, Problem, warn_of_ignored};
-use yakt_metadata::{Record, ResourceType, config_definitions};
+use yakt_metadata::{Reply, ResourceType, config_definitions};
 
 use super::answer::answer;
 use super::synonyms::reading;
@@ -170,6 +170,11 @@ pub(super) const fn creation(options: &WriteOptions) -> StatusCode {
 }
 
 /// The answer to a write that changes an object.
-pub(super) fn changed(record: &Record) -> Result<Response, Problem> {
-    answer(StatusCode::OK, record)
+pub(super) fn changed(reply: Reply) -> Result<Response, Problem> {
+    replied(StatusCode::OK, reply)
+}
+
+/// The answer to a write whose command has a main record.
+pub(super) fn replied(status: StatusCode, reply: Reply) -> Result<Response, Problem> {
+    answer(status, &reply.into_record().ok_or_else(Problem::internal)?)
 }

@@ -2,9 +2,9 @@
 
 use yakt_cluster::env::Env;
 use yakt_metadata::{
-    AllocateProducerIds, BrokerId, BrokerRef, Change, Command, FeatureName, FeatureRange,
-    Incarnation, InvalidValue, Listener, PartitionId, Record, RecordOffset, RegisterBroker,
-    ReplicaDirectory, Session, SessionTimeout, State, UnregisterBroker, Uuid,
+    AllocateProducerIds, BrokerId, BrokerRef, Command, FeatureName, FeatureRange, Incarnation,
+    InvalidValue, Listener, PartitionId, Record, RecordOffset, RegisterBroker, ReplicaDirectory,
+    Reply, Session, SessionTimeout, State, UnregisterBroker, Uuid,
 };
 
 use super::fault::{Fault, verdict};
@@ -88,8 +88,8 @@ fn replica(state: &State, broker: BrokerId, topic: Uuid, index: i32) -> Result<P
     is_replica.then_some(partition.partition_id).ok_or(code::NOT_LEADER_OR_FOLLOWER)
 }
 
-fn unexpected(record: &Record) -> Fault {
-    Fault::new(code::UNKNOWN_SERVER_ERROR, format!("the answer is a {}", record.name()))
+fn unexpected() -> Fault {
+    Fault::new(code::UNKNOWN_SERVER_ERROR, "the answer is of another kind")
 }
 
 impl<E: Env> Front<E> {
@@ -109,8 +109,10 @@ impl<E: Env> Front<E> {
             let timeout = self.lead()?.state.fallbacks().session_timeout();
             let broker = registration(request, timeout.unwrap_or(self.options.session_timeout))?;
             match self.service.register_kafka_broker(broker, previous_epoch).await? {
-                Record::RegisterBroker(broker) => Ok(long(broker.fields.broker_epoch)),
-                other => Err(unexpected(&other)),
+                Reply::Record(Record::RegisterBroker(broker)) => {
+                    Ok(long(broker.fields.broker_epoch))
+                }
+                _ => Err(unexpected()),
             }
         };
         match registered.await {
@@ -201,8 +203,8 @@ impl<E: Env> Front<E> {
         let closed = async {
             self.lead_for(call, acl::ALTER)?;
             let broker = BrokerRef::Id(checked(id).ok_or_else(unknown)?);
-            let change = Change::UnregisterBroker(UnregisterBroker { broker, epoch: None });
-            let closed = self.write(Command::Trusted(change), false).await;
+            let change = Command::UnregisterBroker(UnregisterBroker { broker, epoch: None });
+            let closed = self.write(change, false).await;
             closed.map_err(|it| if it.code == unknown().code { unknown() } else { it })?;
             tracing::info!(broker = id, "unregistered a Kafka broker");
             Ok(())
@@ -218,12 +220,12 @@ impl<E: Env> Front<E> {
     ) -> AllocateProducerIdsResponse {
         let allocated = async {
             let broker = self.sender(call, request.broker_id, request.broker_epoch).await?;
-            let change = Change::AllocateProducerIds(AllocateProducerIds { broker });
-            match self.write(Command::Trusted(change), false).await? {
-                Record::ProducerIdBlock(block) => {
+            let change = Command::AllocateProducerIds(AllocateProducerIds { broker });
+            match self.write(change, false).await? {
+                Reply::Record(Record::ProducerIdBlock(block)) => {
                     Ok((long(block.fields.first_producer_id), long(block.fields.next_producer_id)))
                 }
-                other => Err(unexpected(&other)),
+                _ => Err(unexpected()),
             }
         };
         match allocated.await {

@@ -73,7 +73,7 @@ impl<E: Env> Front<E> {
             }
             let (state, eligible) = (&view.state, Command::TurnOnEligible);
             if state.wants_eligible()
-                && state.preview_command(state.last_stamp(), &eligible).is_ok()
+                && state.preview(state.last_stamp(), &eligible.clone().into()).is_ok()
             {
                 change = Some(eligible);
             }

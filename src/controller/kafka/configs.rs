@@ -260,7 +260,7 @@ impl<E: Env> Front<E> {
                 let change = if call.is_forwarded {
                     Command::ForwardConfigs { resource, changes, is_whole }
                 } else {
-                    Command::AlterConfigs { resource, changes, is_whole }
+                    Command::AlterKafkaConfigs { resource, changes, is_whole }
                 };
                 self.write(change, validate_only).await
             };

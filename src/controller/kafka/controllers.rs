@@ -2,7 +2,7 @@
 //! that would change the voters.
 
 use yakt_cluster::env::Env;
-use yakt_metadata::{BrokerId, Command, Record, RegisteredController};
+use yakt_metadata::{BrokerId, Command, RegisteredController, Reply};
 
 use super::brokers::{feature, invalid, listener};
 use super::fault::{Fault, verdict};
@@ -16,7 +16,7 @@ use super::protocol::controllers::{
 use super::protocol::security::acl;
 use super::session::Call;
 
-fn response(result: &Result<Record, Fault>) -> ControllerResponse {
+fn response(result: &Result<Reply, Fault>) -> ControllerResponse {
     let (error, message) = verdict(result);
     ControllerResponse { throttle_ms: 0, error, message }
 }

@@ -116,11 +116,7 @@ impl<E: Env> Front<E> {
                 "a broker has committed records that the nodes have lost; see `yakt health`"
             );
             let change = Command::NoteBroker(witness, Finding::Ahead);
-            return Ok(self
-                .service
-                .write_for_kafka(&change, WriteOptions::default())
-                .await
-                .map(drop)?);
+            return Ok(self.service.write(change, WriteOptions::default()).await.map(drop)?);
         }
         let Some((broker, fetch)) = examine(&view.state, broker, asked) else { return Ok(()) };
         let is_known = view.state.divergence(broker.broker_id) == Some(Divergence::Refused);
@@ -129,7 +125,7 @@ impl<E: Env> Front<E> {
         drop(view);
         if !is_known || fetch == DivergentFetch::Reset {
             let change = Command::NoteDivergence(broker, fetch);
-            self.service.write_for_kafka(&change, WriteOptions::default()).await?;
+            self.service.write(change, WriteOptions::default()).await?;
         } else if is_active {
             // Its heartbeats may go to another address. It runs, and would not hear of a fencing.
             self.service.kafka_heartbeat(HeartbeatRequest::new(broker), Vec::new(), None).await?;

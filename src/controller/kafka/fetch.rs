@@ -319,7 +319,7 @@ impl<E: Env> Front<E> {
         view.state.brokers_to_restart().any(|id| id == running.broker_id)
             || self
                 .service
-                .write_for_kafka(&Command::NoteSnapshot(running.uuid), WriteOptions::default())
+                .write(Command::NoteSnapshot(running.uuid), WriteOptions::default())
                 .await
                 .is_ok()
     }

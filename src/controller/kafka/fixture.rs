@@ -1,6 +1,6 @@
 //! A state in Kafka mode, for tests.
 
-use yakt_base::machine::{Extension, Progress, Timestamp};
+use yakt_base::machine::{Machine, Timestamp};
 use yakt_metadata::{
     Command, KafkaClusterId, LeaderEpoch, PartitionEpoch, PartitionRecord, Stamped, State,
     TopicRecord, Uuid,
@@ -10,7 +10,7 @@ pub(super) fn empty() -> State {
     let mut state = State::new();
     let cluster_id = KafkaClusterId::of(Uuid::from_u128(7)).to_string();
     let enable = Command::Found { cluster_id, level: None, only_if_unused: true };
-    assert!(matches!(enable.begin(&mut state, Timestamp::from_micros(1)), Progress::Done(Ok(_))));
+    state.apply(Timestamp::from_micros(1), &enable.into()).unwrap();
     state
 }
 
@@ -34,6 +34,9 @@ pub(super) fn write(state: &mut State, topic: u128, partitions: u32) {
             partition_epoch: PartitionEpoch::MAX,
             leader_epoch: LeaderEpoch::ZERO,
             recovering: id % 100 == 9,
+            eligible_leader_replicas: Vec::new(),
+            last_known_leader: None,
+            below_min_isr: false,
         };
         state.replay(&Stamped { timestamp, fields }.into());
     }

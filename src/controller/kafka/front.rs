@@ -12,7 +12,7 @@ use yakt_cluster::env::{Env, rt};
 use yakt_cluster::metrics::Latency;
 use yakt_cluster::node::Consistency;
 use yakt_cluster::quiet::{Quiet, Refusals};
-use yakt_metadata::{Command, KafkaController, Record};
+use yakt_metadata::{Command, KafkaController, Reply};
 
 use super::KafkaOptions;
 use super::archive::Archive;
@@ -28,7 +28,7 @@ use super::sight::reach::Reach;
 use super::snapshots::Snapshots;
 use super::strays::Strays;
 use super::voters::Voters;
-use crate::service::{Service, View, WriteOptions};
+use crate::service::{Service, View};
 
 /// The number of items of one request that are proposed at the same time.
 const ITEMS_IN_FLIGHT: usize = 128;
@@ -164,13 +164,9 @@ impl<E: Env> Front<E> {
     }
 
     /// Makes `change`, or only checks it.
-    pub(super) async fn write(
-        &self,
-        change: Command,
-        validate_only: bool,
-    ) -> Result<Record, Fault> {
+    pub(super) async fn write(&self, change: Command, validate_only: bool) -> Result<Reply, Fault> {
         self.lead()?;
-        Ok(self.service.write_for_kafka(&change, WriteOptions::new(None, validate_only)).await?)
+        Ok(self.service.write_trusted(change, validate_only).await?)
     }
 }
 

@@ -4,9 +4,9 @@
 
 use bytes::Bytes;
 use yakt_base::codec::DecodeError;
+use yakt_base::machine::Proposal;
 use yakt_base::machine::command::{self, Label};
-use yakt_base::machine::{Machine, Proposal};
-use yakt_metadata::{Change, Command, Phase, State, Uuid};
+use yakt_metadata::{Command, Phase, State, Submission, Uuid};
 
 use super::encoder::Encoder;
 use super::protocol::batch::EncodedRecord;
@@ -18,10 +18,9 @@ use super::{render, snapshots};
 pub enum Proposed {
     /// A tick, or a command of the library that writes no record.
     Tick,
-    /// A released command.
-    Plain(Change),
-    /// A command of Kafka mode.
-    Kafka(Command),
+    Plain(Command),
+    /// A command that has come through Kafka's protocol, if its bytes say so.
+    Trusted(Command),
     /// The first command after a restore or a recovery.
     Resume,
 }
@@ -30,16 +29,22 @@ impl Proposed {
     /// Decodes `proposal`, without its author.
     pub fn of(proposal: &Proposal) -> Result<Self, DecodeError> {
         let bytes = proposal.command.as_deref().unwrap_or_default();
-        Ok(match Label::of(bytes) {
-            Some(Label::Resume { .. }) => Self::Resume,
-            Some(Label::Extension(version)) => {
-                match command::decode_extension(version, bytes, Command::read)?.0 {
-                    Command::Plain(change) => Self::Plain(change),
-                    change => Self::Kafka(change),
-                }
-            }
-            _ => proposal.decode::<State>()?.map_or(Self::Tick, Self::Plain),
+        if let Some(Label::Resume { .. }) = Label::of(bytes) {
+            return Ok(Self::Resume);
+        }
+        Ok(match proposal.decode::<State>()? {
+            Some(it) if it.is_trusted => Self::Trusted(it.command),
+            Some(it) => Self::Plain(it.command),
+            None => Self::Tick,
         })
+    }
+
+    /// The command of the metadata, if this is one.
+    pub const fn command(&self) -> Option<&Command> {
+        match self {
+            Self::Plain(command) | Self::Trusted(command) => Some(command),
+            Self::Tick | Self::Resume => None,
+        }
     }
 
     /// The command of a proposal while the machine has the version `active`.
@@ -54,10 +59,12 @@ impl Proposed {
     pub fn encode(&self, active: u32) -> Result<Option<Bytes>, u32> {
         let encoded = match self {
             Self::Tick => Ok(None),
-            Self::Plain(change) => {
-                command::encode_command::<State>(change, State::VERSION).map(Some)
+            Self::Plain(it) => {
+                command::encode_command::<State>(&it.clone().into(), active).map(Some)
             }
-            Self::Kafka(change) => command::encode_extension::<State>(change, active).map(Some),
+            Self::Trusted(it) => {
+                command::encode_command::<State>(&Submission::trusted(it.clone()), active).map(Some)
+            }
             Self::Resume => Ok(Some(Label::Resume { permanent_id: Uuid::max() }.encode())),
         };
         encoded.map_err(|unfit| match unfit {

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use yakt_cluster::env::{Env, rt};
 use yakt_cluster::node::Consistency;
 use yakt_metadata::{
-    AlterPartition, BrokerId, BrokerRef, Change, Command, ElectLeaders, Election, Incarnation,
-    IsrMember, PartitionId, ReassignPartition, Record, RecordOffset, State, Uuid,
+    AlterPartition, BrokerId, BrokerRef, Command, ElectLeaders, Election, Incarnation, IsrMember,
+    PartitionId, ReassignPartition, Record, RecordOffset, Reply, State, Uuid,
 };
 
 use super::fault::{Fault, verdict};
@@ -135,8 +135,8 @@ impl<E: Env> Front<E> {
         change: IsrChange,
     ) -> Result<IsrResult, Fault> {
         let change = isr_change(sender, topic, change)?;
-        let Record::Partition(record) =
-            self.write(Command::Trusted(Change::AlterPartition(change)), false).await?
+        let Reply::Record(Record::Partition(record)) =
+            self.write(Command::AlterPartition(change), false).await?
         else {
             return Err(Fault::new(code::UNKNOWN_SERVER_ERROR, "the answer is no partition"));
         };
@@ -185,10 +185,7 @@ impl<E: Env> Front<E> {
                 let partitions = vec![find(&view.state, &name, index)?];
                 let change = match compared {
                     Some(it) => it.as_ref().map_err(Fault::clone)?.election(partitions),
-                    None => Command::Trusted(Change::ElectLeaders(ElectLeaders {
-                        partitions,
-                        election,
-                    })),
+                    None => Command::ElectLeaders(ElectLeaders { partitions, election }),
                 };
                 self.write(change, false).await
             };
@@ -229,7 +226,7 @@ impl<E: Env> Front<E> {
             let replicas = wish.replicas.as_deref().map(replicas).transpose()?;
             let change = ReassignPartition { topic, partition_id, replicas };
             commands.push(if allows_other_factor {
-                Command::Trusted(Change::ReassignPartition(change))
+                Command::ReassignPartition(change)
             } else {
                 Command::ReassignEqually(change)
             });

@@ -57,7 +57,7 @@ impl<E: Env> Front<E> {
             drop(view);
             pause = INTERVAL;
             let Some(change) = change else { continue };
-            match (self.service.write_for_kafka(&change, WriteOptions::default()).await, change) {
+            match (self.service.write(change.clone(), WriteOptions::default()).await, change) {
                 (Ok(_), _) => pause = FIRST_INTERVAL,
                 (Err(ServiceError::Rejected(refusal)), Command::Announce(_))
                     if refusal.code != RejectionCode::NotInControl =>

@@ -147,7 +147,7 @@ impl<E: Env> Front<E> {
             tracing::warn!(broker = %id, reason, "cannot read the logs of a broker");
         }
         let change = Command::NoteBroker(broker, Finding::Called { file, obstacle });
-        node.propose_extension_in(term, &change, CHANGE_LIMIT).await.is_ok()
+        node.propose_in(term, &change.into(), CHANGE_LIMIT).await.is_ok()
     }
 
     /// The file of `broker`, and whether it lets this node read the topics of `portion`.

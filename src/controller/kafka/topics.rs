@@ -8,8 +8,8 @@ use yakt_cluster::env::Env;
 use yakt_cluster::http::sharing::step_aside;
 use yakt_metadata::limits::PARTITIONS_CREATED_MAX;
 use yakt_metadata::{
-    Change, Command, ConfigDefinition, ConfigResource, ConfigSource, DeleteTopic, PartitionId,
-    Record, ResourceType, State, Uuid,
+    Command, ConfigDefinition, ConfigResource, ConfigSource, DeleteTopic, PartitionId, Record,
+    Reply, ResourceType, State, Uuid,
 };
 
 use super::fault::{Fault, verdict};
@@ -255,7 +255,11 @@ impl<E: Env> Front<E> {
         }
         let created =
             self.service.create_topic(request, WriteOptions::new(None, validate_only)).await?;
-        let id = if let Record::Topic(topic) = created { topic.fields.uuid } else { Uuid::nil() };
+        let id = if let Reply::Record(Record::Topic(topic)) = created {
+            topic.fields.uuid
+        } else {
+            Uuid::nil()
+        };
         if !may_describe {
             let config_error = code::TOPIC_AUTHORIZATION_FAILED;
             return Ok(CreatedTopic { id, config_error, ..CreatedTopic::default() });
@@ -292,7 +296,7 @@ impl<E: Env> Front<E> {
         topic: &Growth,
         validate_only: bool,
         meter: &Meter<'_, E>,
-    ) -> Result<Record, Fault> {
+    ) -> Result<Reply, Fault> {
         self.authorize(state, call, acl::ALTER, (acl::TOPIC, &topic.name))?;
         let (id, count) = (topic_id(state, &topic.name)?, checked(topic.count).unwrap_or(0));
         let mut request = api::CreatePartitionsRequest::new(id, count);
@@ -334,7 +338,7 @@ impl<E: Env> Front<E> {
     }
 
     async fn delete_topic(&self, topic: Uuid, meter: &Meter<'_, E>) -> Result<(), Fault> {
-        let change = Command::Trusted(Change::DeleteTopic(DeleteTopic { topic }));
+        let change = Command::DeleteTopic(DeleteTopic { topic });
         if meter.has_quota() {
             self.write(change.clone(), true).await?;
             meter.charge(size(&self.lead()?.state, topic).await)?;

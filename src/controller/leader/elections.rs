@@ -8,7 +8,7 @@ use std::time::Duration;
 use yakt_cluster::env::{Env, rt};
 use yakt_cluster::node::{Node, Term};
 use yakt_metadata::limits::ELECTIONS_MAX;
-use yakt_metadata::{Change, ElectLeaders, Election, PartitionId, State, Uuid};
+use yakt_metadata::{Command, ElectLeaders, Election, PartitionId, State, Uuid};
 
 use super::CHANGE_LIMIT;
 use super::comparison::{AutomaticElections, Comparer};
@@ -168,8 +168,10 @@ async fn hold<E: Env>(
     let first = round.iter().take(NAMED_MAX).filter_map(name).collect::<Vec<_>>().join(",");
     let partitions = round.len();
     drop(image);
-    let change = Change::ElectLeaders(ElectLeaders { partitions: round, election });
-    let Ok(outcome) = node.propose_in(term, &change, CHANGE_LIMIT).await else { return false };
+    let change = Command::ElectLeaders(ElectLeaders { partitions: round, election });
+    let Ok(outcome) = node.propose_in(term, &change.into(), CHANGE_LIMIT).await else {
+        return false;
+    };
     if outcome.is_ok() {
         let kind = if election == Election::Preferred { "preferred" } else { "unclean" };
         tracing::info!(partitions, %first, "held a round of {kind} elections");

@@ -45,7 +45,7 @@ use yakt_base::codec::{decode_versioned, encode_versioned};
 use yakt_cluster::env::{Env, rt};
 use yakt_cluster::node::{LeaderService, Node, ReadError, ServiceFuture, Term};
 use yakt_metadata::{
-    BrokerId, BrokerStatus, Change, Incarnation, RecordOffset, RegisterBrokerRecord, Rejection,
+    BrokerId, BrokerStatus, Command, Incarnation, RecordOffset, RegisterBrokerRecord, Rejection,
     RejectionCode, State,
 };
 
@@ -340,7 +340,7 @@ impl<E: Env> Controller<E> {
         for (broker, timeout) in silent {
             let now = rt::now::<E>();
             if self.sessions(term, |sessions| sessions.lapse(broker, timeout, now)) {
-                let fence = Change::FenceBroker(broker);
+                let fence = Command::FenceBroker(broker).into();
                 // The next search repeats a failed change.
                 if node.propose_in(term, &fence, CHANGE_LIMIT).await.is_ok() {
                     let broker = broker.broker_id;
@@ -473,14 +473,14 @@ impl<E: Env> Controller<E> {
                     self.sessions(term, |sessions| sessions.end(broker, now));
                     return dismiss().await;
                 }
-                Step::Fence | Step::Stop => Change::FenceBroker(broker),
+                Step::Fence | Step::Stop => Command::FenceBroker(broker),
                 Step::Unfence => {
                     self.sessions(term, |sessions| sessions.begin_unfencing(broker, now));
-                    Change::UnfenceBroker(broker)
+                    Command::UnfenceBroker(broker)
                 }
                 Step::BeginShutdown => {
                     self.sessions(term, |sessions| sessions.begin_shutdown(broker, now));
-                    Change::BeginShutdown(broker)
+                    Command::BeginShutdown(broker)
                 }
             };
             // After the change, the broker has another status. The next iteration of this loop
@@ -488,7 +488,7 @@ impl<E: Env> Controller<E> {
             // A broker that waits for its answer is not silent.
             let offset = heartbeat.metadata_offset;
             let renew = || self.sessions(term, |all| all.renew(broker, rt::now::<E>(), offset));
-            if let Some(failure) = make_change(node, term, &change, renew).await {
+            if let Some(failure) = make_change(node, term, change, renew).await {
                 return failure;
             }
         }
@@ -514,10 +514,11 @@ impl<E: Env> Controller<E> {
 async fn make_change<E: Env>(
     node: &Node<E, State>,
     term: Term,
-    change: &Change,
+    change: Command,
     on_delay: impl Fn() + Send + Sync,
 ) -> Option<Answer> {
-    let propose = |limit| node.propose_in(term, change, limit);
+    let submission = change.into();
+    let propose = |limit| node.propose_in(term, &submission, limit);
     match patiently(node, CHANGE_LIMIT, on_delay, propose).await {
         Some(Ok(outcome)) => outcome.err().map(Answer::Refused),
         Some(Err(_)) | None => Some(Answer::Failed),
@@ -534,7 +535,7 @@ async fn dismiss<E: Env>(
     is_caught_up: bool,
 ) -> Answer {
     if !stays_fenced
-        && let Some(failure) = make_change(node, term, &Change::FenceBroker(broker), || ()).await
+        && let Some(failure) = make_change(node, term, Command::FenceBroker(broker), || ()).await
     {
         return failure;
     }
@@ -624,6 +625,7 @@ mod tests {
             listeners: vec![],
             log_dirs: vec![],
             features: [].into(),
+            cordoned_log_dirs: Vec::new(),
         }
     }
 

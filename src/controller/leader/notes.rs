@@ -63,7 +63,7 @@ async fn propose<E: Env>(
 ) -> bool {
     let millis = |silence: &Duration| u32::try_from(silence.as_millis()).unwrap_or(u32::MAX);
     let notes = notes.iter().map(|(broker, silence)| (*broker, millis(silence)));
-    let change = Command::NoteSilences(notes.collect());
-    let proposing = |limit| node.propose_extension_in(term, &change, limit);
+    let change = Command::NoteSilences(notes.collect()).into();
+    let proposing = |limit| node.propose_in(term, &change, limit);
     matches!(patiently(node, CHANGE_LIMIT, || (), proposing).await, Some(Ok(Ok(_))))
 }

@@ -36,6 +36,9 @@ fn moving(seconds: u64, isr: &[u32], down: &[u32]) -> Sight {
         partition_epoch: PartitionEpoch::ZERO,
         leader_epoch: LeaderEpoch::ZERO,
         recovering: false,
+        eligible_leader_replicas: Vec::new(),
+        last_known_leader: None,
+        below_min_isr: false,
     };
     let (topic, origin) = ("t".parse().unwrap(), Some(ids(&[1, 2, 3])));
     let (leader, needed, copies) = Default::default();

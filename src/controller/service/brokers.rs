@@ -8,8 +8,8 @@ use yakt_base::machine::Timestamp;
 use yakt_cluster::env::{Env, rt};
 use yakt_cluster::node::{Consistency, REQUEST_DEADLINE, ReadError};
 use yakt_metadata::{
-    BrokerId, BrokerRef, BrokerStatus, Change, FEATURES, FeatureName, FeatureRange, Record,
-    RegisterBroker, Session, UnregisterBroker, UpdateBroker,
+    BrokerId, BrokerRef, BrokerStatus, Command, FEATURES, FeatureName, FeatureRange,
+    RegisterBroker, Reply, Session, UnregisterBroker, UpdateBroker,
 };
 
 use super::deadline::Deadline;
@@ -45,7 +45,7 @@ impl<E: Env> Service<E> {
         &self,
         request: RegisterBrokerRequest,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
+    ) -> Result<Reply, ServiceError> {
         let deadline = Deadline::from_now();
         let chosen = request.uuid.filter(|_| request.session_timeout_ms.is_some());
         let uuid = chosen.unwrap_or_else(rt::random_uuid::<E>);
@@ -60,7 +60,7 @@ impl<E: Env> Service<E> {
                     .await?,
             }),
         };
-        let change = Change::RegisterBroker(RegisterBroker {
+        let change = Command::RegisterBroker(RegisterBroker {
             uuid,
             broker_id: request.broker_id,
             host: request.broker_host,
@@ -69,7 +69,7 @@ impl<E: Env> Service<E> {
             rack_id: request.rack_id.unwrap_or_default(),
             session,
         });
-        self.write_by(&deadline, change, options).await
+        self.write_by(&deadline, change.into(), options).await
     }
 
     /// Changes a broker, and raises its epoch.
@@ -81,12 +81,12 @@ impl<E: Env> Service<E> {
         &self,
         request: UpdateBrokerRequest,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
+    ) -> Result<Reply, ServiceError> {
         let broker = request.broker_id.or(request.uuid.map(BrokerRef::Uuid)).ok_or_else(|| {
             let reason = "brokerId: the field is missing; name the broker by brokerId, or by a UUID in internalUUID";
             ServiceError::Invalid(reason.to_owned())
         })?;
-        let change = Change::UpdateBroker(UpdateBroker {
+        let change = Command::UpdateBroker(UpdateBroker {
             broker,
             host: request.broker_host,
             port: request.broker_port,
@@ -106,8 +106,8 @@ impl<E: Env> Service<E> {
         &self,
         broker: BrokerRef,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
-        self.write(Change::UnregisterBroker(UnregisterBroker { broker, epoch: None }), options)
+    ) -> Result<Reply, ServiceError> {
+        self.write(Command::UnregisterBroker(UnregisterBroker { broker, epoch: None }), options)
             .await
     }
 
@@ -127,7 +127,7 @@ impl<E: Env> Service<E> {
         }
         let state = &self.read(Consistency::Linearizable).await?.state;
         leader::check_http_heartbeat(state)?;
-        state.preview(state.last_stamp(), &Change::FenceBroker(request.session()))?;
+        state.preview(state.last_stamp(), &Command::FenceBroker(request.session()).into())?;
         let broker = state.broker(&request.broker_id.into());
         Ok(HeartbeatAnswer {
             is_caught_up: request.metadata_offset.is_none_or(|next| next > request.broker_epoch),

@@ -6,8 +6,8 @@ use yakt_base::machine::Timestamp;
 use yakt_cluster::env::Env;
 use yakt_cluster::node::{Consistency, ProposeError, ReadError};
 use yakt_metadata::{
-    BrokerId, ChosenLeaders, Command, ElectionCause, PartitionKey, Record, Rejection,
-    RejectionCode, State,
+    BrokerId, ChosenLeaders, Command, ElectionCause, PartitionKey, Rejection, RejectionCode, Reply,
+    State,
 };
 
 use super::deadline::Deadline;
@@ -64,7 +64,7 @@ impl<E: Env> Service<E> {
         &self,
         partitions: &[PartitionKey],
         options: &WriteOptions,
-    ) -> Result<Option<Record>, ServiceError> {
+    ) -> Result<Option<Reply>, ServiceError> {
         // A node without a listener for Kafka could ask no broker anyway.
         if self.0.kafka_listener.lock().is_none()
             && self.node().image().is_none_or(|it| it.state.kafka().is_none())
@@ -78,22 +78,21 @@ impl<E: Env> Service<E> {
         }
         let change =
             self.compare_partitions(&view, partitions).await?.election(partitions.to_vec());
-        self.install(view, &change, options.clone(), &deadline).await.map(Some)
+        self.install(view, change, options.clone(), &deadline).await.map(Some)
     }
 
     async fn install(
         &self,
         view: View<E>,
-        change: &Command,
+        change: Command,
         options: WriteOptions,
         deadline: &Deadline<E>,
-    ) -> Result<Record, ServiceError> {
+    ) -> Result<Reply, ServiceError> {
         if options.validate_only {
-            self.audit_check(change);
-            return Ok(view.state.preview_command(view.state.last_stamp(), change)?);
+            return self.dry_run(&view.state, &change.into());
         }
         drop(view);
-        self.propose(change, options.idempotency, deadline).await
+        self.propose(change.into(), options.idempotency, deadline).await
     }
 
     /// Holds unclean elections, or only shows their choices.
@@ -130,7 +129,7 @@ impl<E: Env> Service<E> {
         if !choices.is_empty() {
             let cause = ElectionCause::Request(all.keys().copied().collect());
             let change = Command::InstallLeaders(ChosenLeaders { cause, asked, choices });
-            self.install(view, &change, WriteOptions::new(None, validate_only), &deadline).await?;
+            self.install(view, change, WriteOptions::new(None, validate_only), &deadline).await?;
             if !validate_only {
                 self.note_skipped(&mut partitions, &deadline).await?;
             }

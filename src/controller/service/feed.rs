@@ -185,7 +185,7 @@ fn place(state: &Replicated<State>, start: FeedStart) -> Place {
 
 #[cfg(test)]
 mod tests {
-    use yakt_metadata::{Change, CreateTopic, Uuid};
+    use yakt_metadata::{Command, CreateTopic, Uuid};
 
     use super::*;
 
@@ -202,7 +202,7 @@ mod tests {
         let mut topic =
             CreateTopic::empty(Uuid::from_u128(time.into()), format!("t{time}").parse().unwrap());
         topic.configs = vec![("retention.ms".parse().unwrap(), "1".parse().unwrap())];
-        state.run(at(time), &Change::CreateTopic(topic)).unwrap();
+        state.run(at(time), &Command::CreateTopic(topic).into()).unwrap();
     }
 
     /// Topics at 100 and 200 in one term, and at 500 in the next one.

@@ -4,7 +4,7 @@
 
 use yakt_base::machine::Replicated;
 use yakt_cluster::env::Env;
-use yakt_metadata::{Change, Command, JobChange, Rejection, RejectionCode, State};
+use yakt_metadata::{Command, JobChange, Rejection, RejectionCode, State};
 
 use super::Service;
 
@@ -16,9 +16,7 @@ pub(super) fn has_witness(state: &Replicated<State>) -> bool {
 impl<E: Env> Service<E> {
     pub(super) fn check_not_held(&self, command: &Command) -> Result<(), Rejection> {
         let (code, what) = match command {
-            Command::Plain(Change::DeleteTopic(_)) | Command::Trusted(Change::DeleteTopic(_)) => {
-                (RejectionCode::PolicyViolation, "deletions")
-            }
+            Command::DeleteTopic(_) => (RejectionCode::PolicyViolation, "deletions"),
             Command::Job(JobChange::Start { .. }) => (RejectionCode::JobConflict, "jobs"),
             _ => return Ok(()),
         };

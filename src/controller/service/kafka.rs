@@ -4,8 +4,8 @@ use yakt_cluster::env::Env;
 use yakt_cluster::http::sharing::step_aside;
 use yakt_cluster::node::{Consistency, REQUEST_DEADLINE, ReadError};
 use yakt_metadata::{
-    BrokerId, Change, Command, Incarnation, KafkaClusterId, KafkaMode, Record, RecordOffset,
-    RegisterBroker, Rejection, RejectionCode, State, Switch, Uuid, level,
+    BrokerId, Command, Incarnation, KafkaClusterId, KafkaMode, RecordOffset, RegisterBroker,
+    Rejection, RejectionCode, Reply, State, Switch, Uuid, level,
 };
 
 use super::deadline::Deadline;
@@ -62,8 +62,8 @@ impl<E: Env> Service<E> {
     ///
     /// [`RejectionCode::KafkaModeOff`] if this node has no such listener, or if the metadata has
     /// [obstacles](State::kafka_obstacles). See also [`ServiceError`].
-    pub(crate) async fn enable_kafka(&self, options: WriteOptions) -> Result<Record, ServiceError> {
-        self.write_for_kafka(&self.founding(false)?, options).await
+    pub(crate) async fn enable_kafka(&self, options: WriteOptions) -> Result<Reply, ServiceError> {
+        self.write(self.founding(false)?, options).await
     }
 
     /// Notes that this node has a Kafka listener. Its operator may have chosen the cluster id, and
@@ -86,29 +86,13 @@ impl<E: Env> Service<E> {
         Ok(Command::Found { cluster_id, level, only_if_unused })
     }
 
-    /// Makes `change`, or only checks it.
-    pub(crate) async fn write_for_kafka(
-        &self,
-        change: &Command,
-        options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
-        self.check_not_held(change)?;
-        if options.validate_only {
-            self.audit_check(change);
-            let state = &self.read(Consistency::Linearizable).await?.state;
-            step_aside(true).await;
-            return Ok(state.preview_command(state.last_stamp(), change)?);
-        }
-        self.propose(change, options.idempotency, &Deadline::from_now()).await
-    }
-
     /// Registers a Kafka broker. It replaces an incarnation whose session is over, or that is from
     /// before a restore.
     pub(crate) async fn register_kafka_broker(
         &self,
         mut broker: RegisterBroker,
         previous_epoch: Option<RecordOffset>,
-    ) -> Result<Record, ServiceError> {
+    ) -> Result<Reply, ServiceError> {
         let (deadline, broker_id) = (Deadline::from_now(), broker.broker_id);
         let state = &self.read(Consistency::Linearizable).await?.state;
         let live = state.broker(&broker_id.into()).filter(|live| !live.fields.is_closed());
@@ -123,8 +107,12 @@ impl<E: Env> Service<E> {
         let live = live.map(|it| Incarnation { broker_id, broker_epoch: it.fields.broker_epoch });
         let replaces = match live.filter(|live| is_from_lost_history(state, *live)) {
             Some(lost) => {
-                self.write_by(&deadline, Change::FenceBroker(lost), WriteOptions::default())
-                    .await?;
+                self.write_by(
+                    &deadline,
+                    Command::FenceBroker(lost).into(),
+                    WriteOptions::default(),
+                )
+                .await?;
                 Some(lost.broker_epoch)
             }
             None => leader::expired_session(self.node(), broker_id, deadline.left()).await?,
@@ -133,7 +121,7 @@ impl<E: Env> Service<E> {
             session.replaces = replaces;
         }
         let change = Command::Register { broker, previous_epoch };
-        self.write_for_kafka(&change, WriteOptions::default()).await
+        self.write(change, WriteOptions::default()).await
     }
 
     /// Ends the wait of a takeover for `broker`, if there is one.
@@ -144,9 +132,7 @@ impl<E: Env> Service<E> {
             return Ok(());
         };
         let (turn, step) = (kafka.succession.turn, Switch::Arrive(broker));
-        self.write_for_kafka(&Command::Switch { turn, step }, WriteOptions::default())
-            .await
-            .map(drop)
+        self.write(Command::Switch { turn, step }, WriteOptions::default()).await.map(drop)
     }
 
     /// Renews the session of a Kafka broker, and notes its `failed` and `cordoned` log directories.
@@ -172,7 +158,7 @@ impl<E: Env> Service<E> {
         // The directories fail first, so that an unfenced broker is not elected in them.
         if !directories.is_empty() {
             let change = Command::FailDirectories { broker, directories };
-            self.write_for_kafka(&change, WriteOptions::default()).await?;
+            self.write(change, WriteOptions::default()).await?;
             tracing::warn!(broker = %broker.broker_id, "a log directory of a broker has failed");
         }
         if let Some(mut directories) = cordoned.filter(|_| state.has_level(level::CORDONS)) {
@@ -182,7 +168,7 @@ impl<E: Env> Service<E> {
                 != Some(&directories)
             {
                 let change = Command::Cordon { broker, directories };
-                self.write_for_kafka(&change, WriteOptions::default()).await?;
+                self.write(change, WriteOptions::default()).await?;
             }
         }
         Ok(leader::kafka_heartbeat(self.node(), request, REQUEST_DEADLINE).await?)
@@ -203,7 +189,7 @@ impl<E: Env> Service<E> {
     /// Checks that `broker` is a registered process of this history.
     pub(crate) async fn check_kafka_broker(&self, broker: Incarnation) -> Result<(), ServiceError> {
         let state = &self.read(Consistency::Linearizable).await?.state;
-        state.preview(state.last_stamp(), &Change::FenceBroker(broker))?;
+        state.preview(state.last_stamp(), &Command::FenceBroker(broker).into())?;
         Ok(check_history(state, broker)?)
     }
 }

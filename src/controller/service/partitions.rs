@@ -8,8 +8,8 @@ use yakt_cluster::env::Env;
 use yakt_cluster::http::sharing::step_aside;
 use yakt_cluster::node::Consistency;
 use yakt_metadata::{
-    AlterPartition, Change, Command, CreatePartition, ElectLeaders, Election, IsrMember, JobChange,
-    PartitionHealth, PartitionId, ReassignPartition, Record,
+    AlterPartition, Command, CreatePartition, ElectLeaders, Election, IsrMember, JobChange,
+    PartitionHealth, PartitionId, ReassignPartition, Record, Reply,
 };
 
 use super::deadline::Deadline;
@@ -60,8 +60,8 @@ impl<E: Env> Service<E> {
         &self,
         request: CreatePartitionRequest,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
-        let change = Change::CreatePartition(CreatePartition {
+    ) -> Result<Reply, ServiceError> {
+        let change = Command::CreatePartition(CreatePartition {
             topic: request.topic,
             partition_id: request.partition_id,
             replicas: request.replicas.unwrap_or_default().0,
@@ -82,9 +82,9 @@ impl<E: Env> Service<E> {
         &self,
         request: AlterPartitionRequest,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
+    ) -> Result<Reply, ServiceError> {
         let isr = request.isr.0.into_iter();
-        let change = Change::AlterPartition(AlterPartition {
+        let change = Command::AlterPartition(AlterPartition {
             topic: request.topic,
             partition_id: request.partition_id,
             leader: request.broker_id,
@@ -106,7 +106,7 @@ impl<E: Env> Service<E> {
         &self,
         request: ElectLeadersRequest,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
+    ) -> Result<Reply, ServiceError> {
         let count = request.partitions.len();
         if !(1..=ELECTIONS_MAX).contains(&count) {
             let reason =
@@ -120,7 +120,7 @@ impl<E: Env> Service<E> {
         {
             return Ok(record);
         }
-        let change = Change::ElectLeaders(ElectLeaders {
+        let change = Command::ElectLeaders(ElectLeaders {
             partitions,
             election: match request.election_type {
                 ElectionType::Preferred => Election::Preferred,
@@ -141,7 +141,7 @@ impl<E: Env> Service<E> {
         change: ReassignPartition,
         is_forced: bool,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
+    ) -> Result<Reply, ServiceError> {
         let (node, deadline) = (self.node(), Deadline::from_now());
         let command = if is_forced {
             if change.replicas.is_none() {
@@ -151,19 +151,17 @@ impl<E: Env> Service<E> {
             }
             let forced = Command::Job(JobChange::ForceMove(change.clone()));
             if !node.read(Consistency::Linearizable, deadline.left()).await?.state.knows(&forced) {
-                return self.write_by(&deadline, Change::ReassignPartition(change), options).await;
+                return self
+                    .write_by(&deadline, Command::ReassignPartition(change).into(), options)
+                    .await;
             }
             forced
         } else {
-            Command::Plain(Change::ReassignPartition(change))
+            Command::ReassignPartition(change)
         };
         let admitting = self.admit_moves_by(&deadline, vec![command], options.validate_only);
         let admission = Box::pin(admitting).await?;
-        match admission.command(0)? {
-            Command::Plain(change) => self.write_by(&deadline, change, options).await,
-            command if options.validate_only => self.write_for_kafka(&command, options).await,
-            command => self.propose(&command, options.idempotency, &deadline).await,
-        }
+        self.write_by(&deadline, admission.command(0)?.into(), options).await
     }
 
     /// At most `limit` partitions of all topics. The page has fewer, or even none, if very many

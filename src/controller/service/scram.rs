@@ -63,6 +63,6 @@ impl<E: Env> Service<E> {
             changes.collect()
         });
         let changes = deriving.await.map_err(|_| ProposeError::Stopping)?;
-        self.write_for_kafka(&Command::AlterScram { user, changes }, options).await.map(drop)
+        self.write(Command::AlterScram { user, changes }, options).await.map(drop)
     }
 }

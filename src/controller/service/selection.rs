@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use yakt_metadata::{
-    Audience, ConfigResource, Entry, Fields, PartitionId, PartitionRecord, Record, SnapshotKind,
-    State, Uuid,
+    Audience, ConfigResource, Entry, Fields, PartitionRecord, Record, SnapshotKind, State, Uuid,
 };
 
 /// A filter for records. The default selects all of them.
@@ -48,7 +47,7 @@ impl Selection {
         for (kind, list) in all.filter(|(kind, _)| self.wants_kind(kind)) {
             lists.push(match &self.topic {
                 Some(topic) if kind == PartitionRecord::NAME => {
-                    Box::new(state.partitions_of(topic, PartitionId::MIN).map(Record::from))
+                    Box::new(state.polled_partitions_of(topic))
                 }
                 _ => list,
             });

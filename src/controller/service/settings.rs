@@ -3,9 +3,9 @@
 use yakt_base::quote::quoted;
 use yakt_cluster::env::Env;
 use yakt_metadata::{
-    AllocateProducerIds, AlterConfigs, Change, Command, ConfigChange, ConfigOperation,
-    ConfigResource, GuardRailsChange, Incarnation, Record, RegisterProducer, Rejection,
-    RejectionCode, ResourceName, ResourceType, UpdateFeature,
+    AllocateProducerIds, AlterConfigs, Command, ConfigChange, ConfigOperation, ConfigResource,
+    GuardRailsChange, Incarnation, RegisterProducer, Rejection, RejectionCode, Reply, ResourceName,
+    ResourceType, UpdateFeature,
 };
 
 use super::{Service, ServiceError, WriteOptions};
@@ -58,11 +58,11 @@ impl<E: Env> Service<E> {
         &self,
         request: AlterConfigsRequest,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
+    ) -> Result<Reply, ServiceError> {
         let resource = config_resource(request.resource_type, request.resource_name)?;
         let changes =
             request.configs.into_iter().enumerate().map(change).collect::<Result<_, _>>()?;
-        self.write(Change::AlterConfigs(AlterConfigs { resource, changes }), options).await
+        self.write(Command::AlterConfigs(AlterConfigs { resource, changes }), options).await
     }
 
     /// Changes the limits for changes of topics.
@@ -80,7 +80,7 @@ impl<E: Env> Service<E> {
                 "send at least one of minReplicationFactor, maxPartitions, protect and unprotect";
             return Err(ServiceError::Invalid(reason.to_owned()));
         }
-        self.write_for_kafka(&Command::AlterGuardRails(change), options).await.map(drop)
+        self.write(Command::AlterGuardRails(change), options).await.map(drop)
     }
 
     /// Sets the level of a feature.
@@ -92,14 +92,14 @@ impl<E: Env> Service<E> {
         &self,
         request: UpdateFeatureRequest,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
+    ) -> Result<Reply, ServiceError> {
         let update = UpdateFeature {
             name: request.name,
             level: request.feature_level,
             allow_downgrade: request.allow_downgrade.unwrap_or_default(),
         };
         self.await_minimum(std::slice::from_ref(&update)).await;
-        self.write(Change::UpdateFeature(update), options).await
+        self.write(Command::UpdateFeature(update), options).await
     }
 
     /// Gives a broker one producer id.
@@ -111,10 +111,10 @@ impl<E: Env> Service<E> {
         &self,
         request: RegisterProducerRequest,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
+    ) -> Result<Reply, ServiceError> {
         let producer =
             RegisterProducer { broker: request.broker_id, producer_id: request.producer_id };
-        self.write(Change::RegisterProducer(producer), options).await
+        self.write(Command::RegisterProducer(producer), options).await
     }
 
     /// Gives a broker a block of producer ids.
@@ -126,9 +126,9 @@ impl<E: Env> Service<E> {
         &self,
         request: AllocateProducerIdsRequest,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
+    ) -> Result<Reply, ServiceError> {
         let AllocateProducerIdsRequest { broker_id, broker_epoch } = request;
         let broker = Incarnation { broker_id, broker_epoch };
-        self.write(Change::AllocateProducerIds(AllocateProducerIds { broker }), options).await
+        self.write(Command::AllocateProducerIds(AllocateProducerIds { broker }), options).await
     }
 }

@@ -1,11 +1,11 @@
 //! Gives a command the author of the present request, and writes its line of the audit log.
 
-use yakt_base::machine::IdempotencyKey;
+use yakt_base::machine::{IdempotencyKey, Replicated};
 use yakt_cluster::audit::{Line, Visit};
 use yakt_cluster::env::Env;
 use yakt_cluster::http::Problem;
 use yakt_cluster::node::{ProposeError, warrant};
-use yakt_metadata::{Command, Outcome, Record, Signed, State};
+use yakt_metadata::{Command, Reply, State, Submission};
 
 use super::deadline::Deadline;
 use super::{Service, ServiceError};
@@ -25,22 +25,29 @@ impl<E: Env> Service<E> {
         }
     }
 
-    /// Logs that a request has only checked `command`.
-    pub(super) fn audit_check(&self, command: &Command) {
-        drop(self.audit(command, "only_validated"));
+    /// The answer that a command would get in `state`. Every request that only checks a change takes
+    /// this way.
+    pub(super) fn dry_run(
+        &self,
+        state: &Replicated<State>,
+        submission: &Submission,
+    ) -> Result<Reply, ServiceError> {
+        drop(self.audit(&submission.command, "only_validated"));
+        Ok(state.preview(state.last_stamp(), submission)?)
     }
 
-    /// Replicates `command`. Every change that a request asks for takes this way.
+    /// Replicates a command. Every change that a request asks for takes this way.
     pub(super) async fn propose(
         &self,
-        command: &Command,
+        mut submission: Submission,
         key: Option<IdempotencyKey>,
         deadline: &Deadline<E>,
-    ) -> Result<Record, ServiceError> {
-        let mut line = self.audit(command, "unknown");
+    ) -> Result<Reply, ServiceError> {
+        let mut line = self.audit(&submission.command, "unknown");
         // A key has an owner, even if the command names no object of this state.
         let visit = Visit::current().filter(|_| line.is_some() || key.is_some());
-        let outcome = self.submit(command, visit.as_deref(), key, deadline).await;
+        submission.author = visit.map(|it| it.author.clone());
+        let outcome = self.node().propose(&submission, key, deadline.left()).await;
         if let Some(line) = &mut line {
             line.result = match &outcome {
                 Ok(Ok(_)) => "ok",
@@ -56,24 +63,5 @@ impl<E: Env> Service<E> {
             };
         }
         Ok(outcome??)
-    }
-
-    async fn submit(
-        &self,
-        command: &Command,
-        visit: Option<&Visit>,
-        key: Option<IdempotencyKey>,
-        deadline: &Deadline<E>,
-    ) -> Result<Outcome, ProposeError> {
-        let node = self.node();
-        if let Some(visit) = visit {
-            let signed = Signed(command, &visit.author);
-            return node.propose_extension(&signed, key, deadline.left()).await;
-        }
-        match command {
-            // Without an author, a change is stored bare.
-            Command::Plain(change) => node.propose(change, key, deadline.left()).await,
-            _ => node.propose_extension(command, key, deadline.left()).await,
-        }
     }
 }

@@ -4,8 +4,8 @@ use yakt_base::quote::quoted;
 use yakt_cluster::env::{Env, rt};
 use yakt_cluster::node::Consistency;
 use yakt_metadata::{
-    BrokerRef, Change, CreatePartitions, CreateTopic, DeleteTopic, Layout, Record, Rejection,
-    RejectionCode, Stamped, State, TopicRecord, Uuid,
+    BrokerRef, Command, CreatePartitions, CreateTopic, DeleteTopic, Layout, Rejection,
+    RejectionCode, Reply, Stamped, State, TopicRecord, Uuid,
 };
 
 use super::deadline::Deadline;
@@ -60,13 +60,14 @@ impl<E: Env> Service<E> {
         &self,
         request: CreateTopicRequest,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
+    ) -> Result<Reply, ServiceError> {
         let validate_only = options.validate_only || request.validate_only == Some(true);
         let options = WriteOptions { validate_only, ..options };
         let uuid = rt::time_ordered_uuid(self.node().env());
         let configs = request.configs.unwrap_or_default().into_iter().collect();
-        let create =
-            |layout| Change::CreateTopic(CreateTopic { uuid, name: request.name, layout, configs });
+        let create = |layout| {
+            Command::CreateTopic(CreateTopic { uuid, name: request.name, layout, configs })
+        };
         match (request.assignments, request.partitions, request.replication_factor) {
             (None, None, None) => self.write(create(None), options).await,
             (None, partitions, replication_factor) => {
@@ -95,9 +96,9 @@ impl<E: Env> Service<E> {
         &self,
         request: CreatePartitionsRequest,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
+    ) -> Result<Reply, ServiceError> {
         let (seed, is_assigned) = (seed::<E>(), request.assignments.is_some());
-        let change = Change::CreatePartitions(CreatePartitions {
+        let change = Command::CreatePartitions(CreatePartitions {
             topic: request.topic,
             count: request.partitions,
             assignments: request.assignments.map(brokers),
@@ -118,7 +119,7 @@ impl<E: Env> Service<E> {
         &self,
         topic: &str,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
+    ) -> Result<Reply, ServiceError> {
         let deadline = Deadline::from_now();
         let uuid = match find_topic(&self.read(Consistency::Linearizable).await?.state, topic) {
             Ok(topic) => topic.fields.uuid,
@@ -127,8 +128,8 @@ impl<E: Env> Service<E> {
             Err(ServiceError::Rejected(_)) if options.idempotency.is_some() => Uuid::nil(),
             Err(error) => return Err(error),
         };
-        let change = Change::DeleteTopic(DeleteTopic { topic: uuid });
-        match self.write_by(&deadline, change, options).await {
+        let change = Command::DeleteTopic(DeleteTopic { topic: uuid });
+        match self.write_by(&deadline, change.into(), options).await {
             Err(ServiceError::Rejected(it)) if it.code == RejectionCode::UnknownTopic => {
                 Err(unknown(topic).into())
             }

@@ -5,7 +5,7 @@ use yakt_base::machine::IdempotencyKey;
 use yakt_cluster::env::Env;
 use yakt_cluster::http::sharing::step_aside;
 use yakt_cluster::node::{Consistency, ReadError};
-use yakt_metadata::{Change, Command, CreateTopic, Layout, Record, RejectionCode};
+use yakt_metadata::{Command, CreateTopic, Layout, RejectionCode, Reply, Submission};
 
 use super::deadline::Deadline;
 use super::{Service, ServiceError};
@@ -28,42 +28,41 @@ impl WriteOptions {
 }
 
 impl<E: Env> Service<E> {
-    /// Makes `change`, or only checks it.
-    pub(super) async fn write(
+    /// Makes the change of `command`, or only checks it.
+    pub(crate) async fn write(
         &self,
-        change: Change,
+        command: Command,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
-        self.write_by(&Deadline::from_now(), change, options).await
+    ) -> Result<Reply, ServiceError> {
+        self.write_by(&Deadline::from_now(), command.into(), options).await
+    }
+
+    /// Like [`write`](Self::write), for a command that has come through Kafka's protocol.
+    pub(crate) async fn write_trusted(
+        &self,
+        command: Command,
+        validate_only: bool,
+    ) -> Result<Reply, ServiceError> {
+        let options = WriteOptions::new(None, validate_only);
+        self.write_by(&Deadline::from_now(), Submission::trusted(command), options).await
     }
 
     pub(super) async fn write_by(
         &self,
         deadline: &Deadline<E>,
-        change: Change,
+        submission: Submission,
         options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
-        let is_slow = reads_a_topic(&change);
-        self.write_command(deadline, &Command::Plain(change), is_slow, options).await
-    }
-
-    /// `is_slow` says that a check of `command` should let other requests pass first.
-    async fn write_command(
-        &self,
-        deadline: &Deadline<E>,
-        command: &Command,
-        is_slow: bool,
-        options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
-        let node = self.node();
-        self.check_not_held(command)?;
+    ) -> Result<Reply, ServiceError> {
+        self.check_not_held(&submission.command)?;
         if options.validate_only {
-            self.audit_check(command);
-            let view = Box::pin(node.read(Consistency::Linearizable, deadline.left())).await?;
-            step_aside(is_slow).await;
-            return Ok(view.state.preview_command(view.state.last_stamp(), command)?);
+            let reading = self.node().read(Consistency::Linearizable, deadline.left());
+            let state = &Box::pin(reading).await?.state;
+            // Of the later commands, many read all brokers or all partitions.
+            let command = &submission.command;
+            step_aside(command.version() > 1 || reads_a_topic(command)).await;
+            return self.dry_run(state, &submission);
         }
-        self.propose(command, options.idempotency, deadline).await
+        self.propose(submission, options.idempotency, deadline).await
     }
 
     /// Makes a `change` that leaves the choice of brokers to the cluster.
@@ -73,10 +72,10 @@ impl<E: Env> Service<E> {
     /// into no command, or if the brokers have changed before the command is applied.
     pub(super) async fn place_and_write(
         &self,
-        change: Change,
+        change: Command,
         seed: u64,
         mut options: WriteOptions,
-    ) -> Result<Record, ServiceError> {
+    ) -> Result<Reply, ServiceError> {
         let deadline = Deadline::from_now();
         // A leader has applied every acknowledged change. Kafka's tools always ask the leader.
         let is_kafka = self.node().image().is_some_and(|image| image.state.kafka().is_some());
@@ -93,14 +92,12 @@ impl<E: Env> Service<E> {
             Err(ReadError::Starting) => None,
             Err(error) => return Err(error.into()),
         };
-        let is_slow = reads_a_topic(&change);
-        let (placed, unplaced) = (placed.map(Command::Plain), Command::Plain(change));
-        let first = placed.as_ref().unwrap_or(&unplaced);
+        let first = placed.unwrap_or_else(|| change.clone());
         // A retry may find that an earlier attempt was placed here, although this one is not.
-        match self.write_command(&deadline, first, is_slow, options.clone()).await {
+        match self.write_by(&deadline, first.into(), options.clone()).await {
             Err(ServiceError::Rejected(it)) if it.code == RejectionCode::InvalidAssignment => {
                 options.idempotency = options.idempotency.as_ref().map(second_key);
-                self.write_command(&deadline, &unplaced, is_slow, options).await
+                self.write_by(&deadline, change.into(), options).await
             }
             result => result,
         }
@@ -109,14 +106,14 @@ impl<E: Env> Service<E> {
 
 /// Whether `change` is placed so quickly that it needs no turn in the queue. The queue lets one
 /// request pass at a time, so their commands would not share a batch of the log.
-fn is_small(change: &Change) -> bool {
-    let Change::CreateTopic(CreateTopic { layout, .. }) = change else { return false };
+fn is_small(change: &Command) -> bool {
+    let Command::CreateTopic(CreateTopic { layout, .. }) = change else { return false };
     matches!(layout, Some(Layout::Counts { partitions: Some(..=8), .. }))
 }
 
 /// Whether the decision about `change` reads every partition of a topic.
-const fn reads_a_topic(change: &Change) -> bool {
-    matches!(change, Change::CreatePartitions(_) | Change::DeleteTopic(_))
+const fn reads_a_topic(change: &Command) -> bool {
+    matches!(change, Command::CreatePartitions(_) | Command::DeleteTopic(_))
 }
 
 /// The key for the second command of one request. The cluster remembers a refusal for `first`.

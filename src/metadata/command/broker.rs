@@ -13,7 +13,7 @@ use crate::{
 ///
 /// Without a session, the broker is `ALIVE` immediately, and is never fenced for missing
 /// heartbeats. With a session, it is `FENCED` until
-/// [`Change::UnfenceBroker`](super::Change::UnfenceBroker).
+/// [`Command::UnfenceBroker`](super::Command::UnfenceBroker).
 ///
 /// An incarnation is one registration of a broker id, identified by its UUID. If an incarnation
 /// with a session registers again, its record takes the new values, and keeps its status and its

@@ -30,7 +30,7 @@ pub enum JobChange {
     /// Ends a move that belongs to no job, because its copy on `broker` does not fit. It is refused if
     /// the partition may need that copy. Version 5.
     CancelMove { topic: Uuid, partition_id: PartitionId, broker: BrokerId, reason: String },
-    /// Like the bare change, but the leader never cancels its copies. Version 5.
+    /// Like `Command::ReassignPartition`, but the leader never cancels its copies. Version 5.
     ForceMove(ReassignPartition),
     /// Takes the place of a move that the proposer has refused. It is refused with `reason`. Version 5.
     RefuseMove { topic: Uuid, reason: String },

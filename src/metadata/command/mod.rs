@@ -2,10 +2,17 @@
 //!
 //! The proposer chooses all values that could differ between nodes, such as random ids and seeds,
 //! and stores them in the command. So the outcome depends only on the command, its stamp and the
-//! state. The log stores commands in postcard. The HTTP layer has its own request types, and
-//! converts them to commands.
+//! state. HTTP and Kafka's protocol have their own request types, and convert them to commands.
+//! `stored` has their bytes in the log.
 
 use serde::{Deserialize, Serialize};
+use yakt_base::author::Author;
+use yakt_base::ids::NodeId;
+
+use crate::{
+    Acl, BrokerId, DelegationToken, GuardRailsChange, KafkaController, QuotaEntity, RecordOffset,
+    RegisteredController, ScramKeys, ScramMechanism, Uuid,
+};
 
 mod broker;
 mod comparison;
@@ -16,7 +23,6 @@ mod job;
 mod kafka;
 mod partition;
 mod setting;
-mod signed;
 mod switch;
 mod topic;
 
@@ -26,7 +32,7 @@ pub use self::finding::{BrokerFile, ElectionRule, Finding};
 pub use self::healing::{Harm, HealChange, HealSettings, JobScope, ScopedGoal};
 pub use self::inherited::{BrokerChange, Fact, Inherited, Original, PartitionChange, Piece};
 pub use self::job::{JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace};
-pub use self::kafka::{Command, Fallbacks, KafkaResource, ReplicaDirectory, Revival, TokenPeriod};
+pub use self::kafka::{Fallbacks, KafkaResource, ReplicaDirectory, Revival, TokenPeriod};
 pub use self::partition::{
     AlterPartition, CreatePartition, ElectLeaders, Election, IsrMember, LeaderChoice,
     ReassignPartition,
@@ -35,28 +41,48 @@ pub use self::setting::{
     AllocateProducerIds, AlterConfigs, ConfigChange, ConfigOperation, RegisterProducer,
     UpdateFeature,
 };
-pub use self::signed::Signed;
 pub use self::topic::{CreatePartitions, CreateTopic, DeleteTopic, Layout};
 pub use self::{
     inherited::KafkaVoter,
     switch::{Claim, Parcel, Position, Switch},
 };
 
-/// A change that every cluster has. The log stores it bare, or within a `Command`.
+/// A command, and the facts about its sender. This is the content of a log entry.
+///
+/// Only `inspect --log` uses its form in serde.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Change {
-    /// See [`RegisterBroker`].
+#[serde(transparent)]
+pub struct Submission {
+    pub command: Command,
+    /// Whether it has come through Kafka's protocol. Kafka mode accepts some commands only from
+    /// there, such as a change of an ISR.
+    #[serde(skip)]
+    pub is_trusted: bool,
+    /// The sender of the request, for the history. `None` for the leader's own commands.
+    #[serde(skip)]
+    pub author: Option<Author>,
+}
+
+impl Submission {
+    /// `command`, as it comes through Kafka's protocol.
+    pub const fn trusted(command: Command) -> Self {
+        Self { command, is_trusted: true, author: None }
+    }
+}
+
+impl From<Command> for Submission {
+    fn from(command: Command) -> Self {
+        Self { command, is_trusted: false, author: None }
+    }
+}
+
+/// A change of the metadata.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Command {
+    // Every cluster has these commands.
     RegisterBroker(RegisterBroker),
-    /// See [`UpdateBroker`].
     UpdateBroker(UpdateBroker),
-    /// See [`UnregisterBroker`].
     UnregisterBroker(UnregisterBroker),
-    /// See [`CreateTopic`].
-    CreateTopic(CreateTopic),
-    /// See [`CreatePartition`].
-    CreatePartition(CreatePartition),
-    /// See [`RegisterProducer`].
-    RegisterProducer(RegisterProducer),
     /// Fences a broker because its session expired, it asked to be fenced, or it is ready to shut
     /// down. The broker leaves every ISR, except where it is the only member.
     FenceBroker(Incarnation),
@@ -65,20 +91,165 @@ pub enum Change {
     /// Begins a controlled shutdown: the broker's partitions get other leaders, and the broker
     /// leaves the ISRs.
     BeginShutdown(Incarnation),
-    /// See [`AlterPartition`].
-    AlterPartition(AlterPartition),
-    /// See [`ElectLeaders`].
-    ElectLeaders(ElectLeaders),
-    /// See [`ReassignPartition`].
-    ReassignPartition(ReassignPartition),
-    /// See [`CreatePartitions`].
-    CreatePartitions(CreatePartitions),
-    /// See [`DeleteTopic`].
+    /// Notes for how many milliseconds brokers were silent. 0 clears a note.
+    NoteSilences(Vec<(Incarnation, u32)>),
+    CreateTopic(CreateTopic),
     DeleteTopic(DeleteTopic),
-    /// See [`AlterConfigs`].
-    AlterConfigs(AlterConfigs),
-    /// See [`AllocateProducerIds`].
+    CreatePartition(CreatePartition),
+    CreatePartitions(CreatePartitions),
+    AlterPartition(AlterPartition),
+    ReassignPartition(ReassignPartition),
+    ElectLeaders(ElectLeaders),
+    /// Gives offline partitions these leaders, at a loss.
+    Repair(Vec<Revival>),
+    /// Like `Repair`, with the logs that were compared.
+    InstallLeaders(ChosenLeaders),
+    /// Changes a job, a cordon or healing.
+    Job(JobChange),
+    RegisterProducer(RegisterProducer),
     AllocateProducerIds(AllocateProducerIds),
-    /// See [`UpdateFeature`].
+    AlterConfigs(AlterConfigs),
     UpdateFeature(UpdateFeature),
+    AlterGuardRails(GuardRailsChange),
+    /// Replaces the settings below the dynamic configs.
+    NoteSettings(Fallbacks),
+    /// Turns Kafka mode on for good.
+    Found {
+        cluster_id: String,
+        /// The level of `metadata.version`, which also chooses the other levels.
+        level: Option<u16>,
+        /// Whether to refuse if the cluster has had a broker, or has a topic.
+        only_if_unused: bool,
+    },
+    /// A step between two quorums. It is refused if the phase has changed since `turn`.
+    Switch {
+        turn: u64,
+        step: Switch,
+    },
+
+    // These commands need Kafka mode.
+    /// Adds a controller, or changes its listener.
+    Announce(KafkaController),
+    /// Removes the controller of a node that is no longer a member.
+    Retire(NodeId),
+    /// Registers one of Kafka's controllers.
+    RegisterController(RegisteredController),
+    /// Forgets one of Kafka's controllers.
+    UnregisterController(BrokerId),
+    /// Registers a broker, which may name the epoch in which it last stopped cleanly.
+    Register {
+        broker: RegisterBroker,
+        previous_epoch: Option<RecordOffset>,
+    },
+    /// Takes failed log directories from a broker. Their replicas leave the ISRs (KIP-858).
+    FailDirectories {
+        broker: Incarnation,
+        directories: Vec<Uuid>,
+    },
+    /// Notes in which directories a broker keeps replicas. Unknown replicas are skipped.
+    AssignDirectories {
+        broker: Incarnation,
+        replicas: Vec<ReplicaDirectory>,
+    },
+    /// Sets the directories of a broker that take no new replicas (KIP-1066).
+    Cordon {
+        broker: Incarnation,
+        directories: Vec<Uuid>,
+    },
+    /// Notes a finding about a broker.
+    NoteBroker(Incarnation, Finding),
+    /// Notes that a broker has followed another history than the rescued one.
+    NoteDivergence(Incarnation, DivergentFetch),
+    /// Notes that this running incarnation gets a snapshot in place of records.
+    NoteSnapshot(Uuid),
+    /// Gives up the lost records that a broker has.
+    DismissBroker(BrokerId),
+    /// Like `ReassignPartition`, but refuses another number of replicas (KIP-860).
+    ReassignEqually(ReassignPartition),
+    /// Chooses the rule for elections after a crash.
+    SetElectionRule(ElectionRule),
+    /// Changes configs as Kafka's controller does.
+    AlterKafkaConfigs {
+        resource: KafkaResource,
+        changes: Vec<ConfigChange>,
+        /// Whether all other configs of the resource return to their defaults.
+        is_whole: bool,
+    },
+    /// Like `AlterKafkaConfigs`, for changes that a broker has checked.
+    ForwardConfigs {
+        resource: KafkaResource,
+        changes: Vec<ConfigChange>,
+        is_whole: bool,
+    },
+    /// Sets the levels of several features: all of them, or none.
+    UpdateFeatures(Vec<UpdateFeature>),
+    /// Gives a new cluster its eligible leader replicas, once their minimum is known.
+    TurnOnEligible,
+    /// Creates or deletes ACLs, unless that is done already.
+    AlterAcls {
+        acls: Vec<Acl>,
+        exist: bool,
+    },
+    /// Sets or deletes credentials of one user. A deletion is refused if it finds none of them.
+    AlterScram {
+        user: String,
+        changes: Vec<(ScramMechanism, Option<ScramKeys>)>,
+    },
+    /// Sets or removes quotas. A value has the bits of an `f64`.
+    AlterQuotas {
+        entity: QuotaEntity,
+        changes: Vec<(String, Option<u64>)>,
+    },
+    /// Creates a delegation token.
+    CreateToken(DelegationToken),
+    /// Changes the expiry of a delegation token for the principal `caller`.
+    AlterToken {
+        id: String,
+        caller: String,
+        now_ms: i64,
+        change: TokenPeriod,
+    },
+    /// Removes some delegation tokens that have expired.
+    SweepTokens {
+        now_ms: i64,
+    },
+    /// Takes one offset, and changes no object.
+    Idle,
+    /// Gives the leader a new epoch in its present term.
+    RaiseEpoch,
+    /// Notes a leader that no broker has reached. `None` clears these notes.
+    NoteUnreached(Option<NodeId>),
+}
+
+impl Command {
+    pub(crate) const fn needs_kafka_mode(&self) -> bool {
+        !matches!(
+            self,
+            Self::RegisterBroker(_)
+                | Self::UpdateBroker(_)
+                | Self::UnregisterBroker(_)
+                | Self::FenceBroker(_)
+                | Self::UnfenceBroker(_)
+                | Self::BeginShutdown(_)
+                | Self::NoteSilences(_)
+                | Self::CreateTopic(_)
+                | Self::DeleteTopic(_)
+                | Self::CreatePartition(_)
+                | Self::CreatePartitions(_)
+                | Self::AlterPartition(_)
+                | Self::ReassignPartition(_)
+                | Self::ElectLeaders(_)
+                | Self::Repair(_)
+                | Self::InstallLeaders(_)
+                | Self::Job(_)
+                | Self::RegisterProducer(_)
+                | Self::AllocateProducerIds(_)
+                | Self::AlterConfigs(_)
+                | Self::UpdateFeature(_)
+                | Self::AlterGuardRails(_)
+                | Self::NoteSettings(_)
+                | Self::Found { .. }
+                | Self::Switch { .. }
+        )
+    }
 }

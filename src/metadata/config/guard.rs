@@ -4,11 +4,12 @@
 //! fit its file also brings back the retention of that file. A broker checks a change before it
 //! forwards it. Every other route may set only the values that the metadata can judge.
 
-use super::ConfigDefinition;
 use super::controller::unenforced;
 use super::releases::{CORDONED, TOPICS_3_9};
 use super::scope::{Scope, check_scope};
 use super::tables::{counts_threads, distant_default, kafka_definition, without_listener};
+use super::{ConfigDefinition, ConfigType};
+use crate::migrate::rules::Rule;
 use crate::state::{MIN_ISR, State};
 use crate::{
     BrokerId, ConfigChange, ConfigOperation, ConfigResource, METADATA_VERSION, ResourceType, level,
@@ -45,6 +46,42 @@ pub(super) fn only_through_broker(name: &str) -> String {
 }
 
 impl State {
+    /// Checks that HTTP may give a value to a known config.
+    pub(crate) fn check_settable(
+        &self,
+        resource: &ConfigResource,
+        definition: &ConfigDefinition,
+    ) -> Result<(), String> {
+        let name = definition.name;
+        if definition.value_type == ConfigType::Password {
+            return Err(format!(
+                "config {name} is secret, and every reader of the metadata would see it; set it in \
+                 the files of the brokers"
+            ));
+        }
+        if self.rules.has(Rule::KafkaConfigs) { check_scope(resource, name) } else { Ok(()) }
+    }
+
+    /// The reason why HTTP cannot set the known config `name` to any value.
+    pub(super) fn set_refusal(&self, resource: &ConfigResource, name: &str) -> Option<String> {
+        let definition = self.definition(resource.resource_type(), name)?;
+        // For a known config, `check_safe` treats all values without a variable alike.
+        let change = ConfigChange {
+            name: name.parse().ok()?,
+            operation: ConfigOperation::Set("".parse().ok()?),
+        };
+        self.check_safe(resource, &change, false)
+            .and_then(|()| self.check_settable(resource, definition))
+            .err()
+    }
+
+    /// The reason why HTTP cannot delete the stored value of the config `name`.
+    pub(super) fn reset_refusal(&self, resource: &ConfigResource, name: &str) -> Option<String> {
+        self.configs.value(resource, name)?;
+        let change = ConfigChange { name: name.parse().ok()?, operation: ConfigOperation::Delete };
+        self.check_safe(resource, &change, false).err()
+    }
+
     /// Checks one change, apart from the type of its value.
     pub(crate) fn check_safe(
         &self,

@@ -31,7 +31,7 @@ pub enum ConfigSource {
 }
 
 /// One config of a topic or a broker, and its value in force.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[schema(examples(json!({
     "name": "retention.ms",
     "value": "604800000",
@@ -59,6 +59,16 @@ pub struct ConfigDescription<'a> {
     pub is_sensitive: bool,
     /// The config's meaning in one sentence.
     pub documentation: &'static str,
+    /// In Kafka mode: `value` is only a default. A value in a broker's file overrides it, and the nodes
+    /// cannot read those files.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub file_may_override: bool,
+    /// The reason why `/alter_configs` refuses every value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub set_refusal: Option<String>,
+    /// The reason why `/alter_configs` refuses to delete the stored value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reset_refusal: Option<String>,
 }
 
 impl State {
@@ -88,6 +98,10 @@ impl State {
                 default,
                 is_sensitive,
                 documentation,
+                file_may_override: source == ConfigSource::BuiltIn
+                    && self.is_left_to_files(resource, name),
+                set_refusal: self.set_refusal(resource, name),
+                reset_refusal: self.reset_refusal(resource, name),
             }
         };
         let is_set =
@@ -96,22 +110,18 @@ impl State {
         exists.then(|| definitions.map(describe))
     }
 
-    /// Whether `config` shows only a default, because Kafka's brokers prefer a value in their files.
-    pub fn file_may_override(
-        &self,
-        resource: &ConfigResource,
-        config: &ConfigDescription<'_>,
-    ) -> bool {
+    /// Whether Kafka's brokers prefer a value in their files to the default of the config `name`.
+    fn is_left_to_files(&self, resource: &ConfigResource, name: &str) -> bool {
         let name_in_file = match resource {
             ConfigResource::Topic(_) => {
-                self.definition(ResourceType::Topic, config.name).and_then(|it| it.broker_name)
+                self.definition(ResourceType::Topic, name).and_then(|it| it.broker_name)
             }
             ConfigResource::Broker(Some(id)) if self.is_controller(*id) => None,
-            ConfigResource::Broker(_) => Some(config.name),
+            ConfigResource::Broker(_) => Some(name),
         };
         // The nodes themselves apply the other settings.
         let is_for_brokers = name_in_file.is_some_and(|it| it != UNCLEAN && !is_hidden_setting(it));
-        self.kafka.is_some() && config.source == ConfigSource::BuiltIn && is_for_brokers
+        self.kafka.is_some() && is_for_brokers
     }
 
     /// The value of a config, and its source. Skips values without effect, which version 1 stored.

@@ -45,7 +45,7 @@ pub use self::definition::{ConfigDefinition, ConfigType};
 pub use self::in_force::{ConfigDescription, ConfigSource};
 pub(super) use self::kafka::{check_client_configs, check_group_limits, check_readable, is_list};
 pub use self::kafka::{check_metrics_request, is_secret};
-pub(super) use self::scope::{check_scope, is_in_file};
+pub(super) use self::scope::is_in_file;
 pub(super) use self::tables::is_plain;
 pub use self::typed::stored_number;
 pub(super) use self::values::plain_value;

@@ -357,6 +357,7 @@ fn registered(
         listeners: session.map(|session| session.listeners.clone()).unwrap_or_default(),
         log_dirs: session.map(|session| session.log_dirs.clone()).unwrap_or_default(),
         features: session.map(|session| session.features.clone()).unwrap_or_default(),
+        cordoned_log_dirs: Vec::new(),
     }
 }
 

@@ -2,54 +2,17 @@
 
 use super::{Decider, Decision};
 use crate::config::{
-    ConfigDefinition, ConfigType, Proposed, check_readable, check_scope, edit_list, plain_value,
+    ConfigDefinition, ConfigType, Proposed, check_readable, edit_list, plain_value,
 };
 use crate::limits::{CONFIG_CHANGES_MAX, CONFIG_VALUE_CHARS_MAX};
 use crate::migrate::rules::Rule;
 use crate::{
     AlterConfigs, ConfigChange, ConfigName, ConfigOperation, ConfigRecord, ConfigResource,
-    ConfigValue, Record, Rejection, RejectionCode, Stamped, State,
+    ConfigValue, Record, Rejection, RejectionCode, Stamped,
 };
 
 pub(super) fn invalid_config(message: String) -> Rejection {
     Rejection::new(RejectionCode::InvalidConfig, message)
-}
-
-impl State {
-    fn check_settable(
-        &self,
-        resource: &ConfigResource,
-        definition: &ConfigDefinition,
-    ) -> Result<(), String> {
-        let name = definition.name;
-        if definition.value_type == ConfigType::Password {
-            return Err(format!(
-                "config {name} is secret, and every reader of the metadata would see it; set it in \
-                 the files of the brokers"
-            ));
-        }
-        if self.rules.has(Rule::KafkaConfigs) { check_scope(resource, name) } else { Ok(()) }
-    }
-
-    /// The reason why HTTP cannot set the known config `name` to any value.
-    pub fn set_refusal(&self, resource: &ConfigResource, name: &str) -> Option<String> {
-        let definition = self.definition(resource.resource_type(), name)?;
-        // For a known config, `check_safe` treats all values without a variable alike.
-        let change = ConfigChange {
-            name: name.parse().ok()?,
-            operation: ConfigOperation::Set("".parse().ok()?),
-        };
-        self.check_safe(resource, &change, false)
-            .and_then(|()| self.check_settable(resource, definition))
-            .err()
-    }
-
-    /// The reason why HTTP cannot delete the stored value of the config `name`.
-    pub fn reset_refusal(&self, resource: &ConfigResource, name: &str) -> Option<String> {
-        self.configs.value(resource, name)?;
-        let change = ConfigChange { name: name.parse().ok()?, operation: ConfigOperation::Delete };
-        self.check_safe(resource, &change, false).err()
-    }
 }
 
 impl Decider<'_> {

@@ -16,7 +16,7 @@
 use std::collections::VecDeque;
 
 use super::state::{Entry, Note, State};
-use super::{Change, Command, Rejection, Timestamp};
+use super::{Command, Rejection, Submission, Timestamp};
 
 mod brokers;
 mod chosen;
@@ -45,13 +45,11 @@ use self::step::Step;
 /// work may block a node for more than 20 ms.
 pub(super) const PART_PARTITIONS: usize = 1_000;
 
-/// The main object of an accepted command, if it has one.
-pub(super) type Reply = Option<Entry>;
-
 /// An accepted command: its answer, and its remaining steps. The default does nothing.
 #[derive(Debug, Default)]
 pub(super) struct Decision {
-    answer: Reply,
+    /// The main object, if the command has one.
+    answer: Option<Entry>,
     steps: VecDeque<Step>,
 }
 
@@ -87,12 +85,12 @@ impl Decision {
     }
 
     /// The answer, without the steps.
-    pub(super) fn into_answer(self) -> Reply {
+    pub(super) fn into_answer(self) -> Option<Entry> {
         self.answer
     }
 
     /// Runs all steps, and returns the answer.
-    pub(super) fn take_all(mut self, state: &mut State, now: Timestamp) -> Reply {
+    pub(super) fn take_all(mut self, state: &mut State, now: Timestamp) -> Option<Entry> {
         loop {
             if let Some(answer) = self.take_part(state, now, PART_PARTITIONS) {
                 return answer;
@@ -102,12 +100,13 @@ impl Decision {
 
     /// Runs the next steps until they have changed `partitions` partitions (at least one). Returns
     /// the answer after the last step, and `None` if steps are left.
+    #[expect(clippy::option_option, reason = "a finished command may have no answer")]
     pub(super) fn take_part(
         &mut self,
         state: &mut State,
         now: Timestamp,
         partitions: usize,
-    ) -> Option<Reply> {
+    ) -> Option<Option<Entry>> {
         let mut left = partitions;
         while let Some(step) = self.steps.front_mut() {
             if !step.take(state, now, &mut left) {
@@ -119,45 +118,21 @@ impl Decision {
     }
 }
 
-/// Chooses the entries that `command` writes, or refuses it. `now` is the command's stamp: its
+/// Chooses the entries that a command writes, or refuses it. `now` is the command's stamp: its
 /// unique timestamp in cluster time.
 pub(super) fn decide(
     state: &State,
     now: Timestamp,
-    command: &Command,
+    Submission { command, is_trusted, .. }: &Submission,
 ) -> Result<Decision, Rejection> {
     let decider = Decider { state, now };
-    match command {
-        Command::Plain(change) => return decide_plain(state, now, change),
-        Command::Enable { .. }
-        | Command::Found { .. }
-        | Command::Job(_)
-        | Command::Repair(_)
-        | Command::InstallLeaders(_)
-        | Command::Switch { .. }
-        | Command::NoteSilences(_)
-        | Command::NoteSettings(_)
-        | Command::AlterGuardRails(_) => decider.check_phase(command)?,
-        _ => {
-            decider.check_phase(command)?;
-            decider.kafka()?;
-        }
+    decider.check_phase(command)?;
+    if *is_trusted || command.needs_kafka_mode() {
+        decider.kafka()?;
+    } else if state.kafka.is_some() {
+        decider.check_harmless(command)?;
     }
     decider.decide(command)
-}
-
-/// Like [`decide`], for a change that did not come through Kafka's protocol.
-pub(super) fn decide_plain(
-    state: &State,
-    now: Timestamp,
-    change: &Change,
-) -> Result<Decision, Rejection> {
-    let decider = Decider { state, now };
-    decider.check_phase_of_change(change)?;
-    if state.kafka.is_some() {
-        decider.check_harmless(change)?;
-    }
-    decider.decide_change(change)
 }
 
 /// Applies the rules. Contains the state before a command or a step, and the command's stamp.
@@ -170,7 +145,25 @@ struct Decider<'a> {
 impl Decider<'_> {
     fn decide(&self, command: &Command) -> Result<Decision, Rejection> {
         match command {
-            Command::Plain(change) | Command::Trusted(change) => self.decide_change(change),
+            Command::RegisterBroker(change) => self.register_broker(change, None),
+            Command::UpdateBroker(change) => self.update_broker(change),
+            Command::UnregisterBroker(change) => self.unregister_broker(change),
+            Command::FenceBroker(broker) => self.fence_broker(*broker),
+            Command::UnfenceBroker(broker) => self.unfence_broker(*broker),
+            Command::BeginShutdown(broker) => self.begin_shutdown(*broker),
+            Command::CreateTopic(change) => self.create_topic(change),
+            Command::CreatePartitions(change) => self.create_partitions(change),
+            Command::DeleteTopic(change) => self.delete_topic(change),
+            Command::CreatePartition(change) => self.create_partition(change),
+            Command::AlterPartition(change) => self.alter_partition(change),
+            Command::ElectLeaders(change) => self.elect_leaders(change),
+            Command::ReassignPartition(change) => self.reassign_partition(change),
+            Command::RegisterProducer(change) => self.register_producer(change),
+            Command::AllocateProducerIds(change) => self.allocate_producer_ids(change),
+            Command::AlterConfigs(change) => {
+                Ok(self.forgetting_eligible(self.alter_configs(change)?))
+            }
+            Command::UpdateFeature(change) => self.update_feature(change),
             Command::Register { broker, previous_epoch } => {
                 self.register_broker(broker, *previous_epoch)
             }
@@ -186,7 +179,7 @@ impl Decider<'_> {
             Command::AssignDirectories { broker, replicas } => {
                 self.assign_directories(self.kafka()?, *broker, replicas)
             }
-            Command::AlterConfigs { resource, changes, is_whole }
+            Command::AlterKafkaConfigs { resource, changes, is_whole }
             | Command::ForwardConfigs { resource, changes, is_whole } => {
                 let is_forwarded = matches!(command, Command::ForwardConfigs { .. });
                 self.alter_any_configs(self.kafka()?, resource, changes, *is_whole, is_forwarded)
@@ -195,9 +188,6 @@ impl Decider<'_> {
             Command::AlterAcls { acls, exist } => self.alter_acls(acls, *exist),
             Command::AlterScram { user, changes } => self.alter_scram(user, changes),
             Command::AlterQuotas { entity, changes } => self.alter_quotas(entity, changes),
-            Command::Enable { cluster_id, only_if_unused } => {
-                self.enable(&cluster_id.to_string(), None, *only_if_unused)
-            }
             Command::Found { cluster_id, level, only_if_unused } => {
                 self.enable(cluster_id, *level, *only_if_unused)
             }
@@ -228,30 +218,6 @@ impl Decider<'_> {
             Command::Switch { turn, step } => self.switch(*turn, step),
             Command::Job(change) => self.change_jobs(change),
             Command::Idle => Ok(self.idle()),
-        }
-    }
-
-    fn decide_change(&self, change: &Change) -> Result<Decision, Rejection> {
-        match change {
-            Change::RegisterBroker(change) => self.register_broker(change, None),
-            Change::UpdateBroker(change) => self.update_broker(change),
-            Change::UnregisterBroker(change) => self.unregister_broker(change),
-            Change::FenceBroker(broker) => self.fence_broker(*broker),
-            Change::UnfenceBroker(broker) => self.unfence_broker(*broker),
-            Change::BeginShutdown(broker) => self.begin_shutdown(*broker),
-            Change::CreateTopic(change) => self.create_topic(change),
-            Change::CreatePartitions(change) => self.create_partitions(change),
-            Change::DeleteTopic(change) => self.delete_topic(change),
-            Change::CreatePartition(change) => self.create_partition(change),
-            Change::AlterPartition(change) => self.alter_partition(change),
-            Change::ElectLeaders(change) => self.elect_leaders(change),
-            Change::ReassignPartition(change) => self.reassign_partition(change),
-            Change::RegisterProducer(change) => self.register_producer(change),
-            Change::AllocateProducerIds(change) => self.allocate_producer_ids(change),
-            Change::AlterConfigs(change) => {
-                Ok(self.forgetting_eligible(self.alter_configs(change)?))
-            }
-            Change::UpdateFeature(change) => self.update_feature(change),
         }
     }
 }

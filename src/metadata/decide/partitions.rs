@@ -42,6 +42,9 @@ impl Decider<'_> {
             partition_epoch,
             leader_epoch,
             recovering: false,
+            eligible_leader_replicas: Vec::new(),
+            last_known_leader: None,
+            below_min_isr: false,
         };
         let rails = self.state.guard_rails();
         let present = self.state.partitions.of_topic(number, PartitionId::MIN);
@@ -191,7 +194,7 @@ impl Decider<'_> {
     pub(super) fn changed(&self, slot: Slot, next: &Replicas) -> Decision {
         match self.next_partition(slot, next) {
             Some(record) => Decision::record(record),
-            None => Decision::unchanged(self.state.partition_in(slot)),
+            None => Decision::unchanged(self.state.polled_partition_in(slot)),
         }
     }
 

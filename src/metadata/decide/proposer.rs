@@ -1,11 +1,11 @@
 //! The placement by the proposer of a command.
 
-use yakt_base::codec::encode_versioned;
+use yakt_base::codec::encoded_len;
 use yakt_base::machine::COMMAND_BYTES_MAX;
 
-use super::decide_plain;
+use super::decide;
 use super::step::Step;
-use crate::{BrokerId, BrokerRef, Change, CreatePartitions, CreateTopic, Layout, State};
+use crate::{BrokerId, BrokerRef, Command, CreatePartitions, CreateTopic, Layout, State};
 
 /// Largest size of a command with the proposer's placement. The rest is room for its envelope.
 const PLACED_BYTES_MAX: usize = COMMAND_BYTES_MAX - (4 << 10);
@@ -22,36 +22,36 @@ impl State {
     ///
     /// - `change` leaves no choice of brokers to the cluster, or this state refuses it.
     /// - The assignments do not fit into a command, or take too long to compute without a pause.
-    pub fn placed(&self, change: &Change, seed: u64) -> Option<Change> {
+    pub fn placed(&self, change: &Command, seed: u64) -> Option<Command> {
         let placed = match change {
-            Change::CreateTopic(topic) => {
+            Command::CreateTopic(topic) => {
                 let Some(Layout::Counts { partitions, replication_factor, .. }) = topic.layout
                 else {
                     return None;
                 };
                 let with = |layout| {
-                    Change::CreateTopic(CreateTopic { layout: Some(layout), ..topic.clone() })
+                    Command::CreateTopic(CreateTopic { layout: Some(layout), ..topic.clone() })
                 };
                 let seeded = with(Layout::Counts { partitions, replication_factor, seed });
-                with(Layout::Assignments(self.assignments(&seeded)?))
+                with(Layout::Assignments(self.assignments(seeded)?))
             }
-            Change::CreatePartitions(CreatePartitions {
+            Command::CreatePartitions(CreatePartitions {
                 topic, count, assignments: None, ..
             }) => {
                 let (topic, count) = (*topic, *count);
                 let with = |assignments| {
-                    Change::CreatePartitions(CreatePartitions { topic, count, assignments, seed })
+                    Command::CreatePartitions(CreatePartitions { topic, count, assignments, seed })
                 };
-                with(Some(self.assignments(&with(None))?))
+                with(Some(self.assignments(with(None))?))
             }
             _ => return None,
         };
-        (encode_versioned(&placed).len() <= PLACED_BYTES_MAX).then_some(placed)
+        (encoded_len(&placed) <= PLACED_BYTES_MAX).then_some(placed)
     }
 
     /// The replicas that the machine would choose for the new partitions of `change`.
-    fn assignments(&self, change: &Change) -> Option<Vec<Vec<BrokerRef>>> {
-        let mut decision = decide_plain(self, self.last_change(), change).ok()?;
+    fn assignments(&self, change: Command) -> Option<Vec<Vec<BrokerRef>>> {
+        let mut decision = decide(self, self.last_change(), &change.into()).ok()?;
         let Step::Create { placement, cost, .. } = decision.steps.pop_back()? else { return None };
         let refs = |ids: Vec<BrokerId>| ids.into_iter().map(BrokerRef::Id).collect();
         (placement.len() * cost <= PLACED_COST_MAX).then(|| placement.map(refs).collect())

@@ -86,6 +86,8 @@ pub(crate) enum Rule {
     FullIsrs,
     /// The nodes store no minimum ISR before they have read the files of all brokers.
     ReadFiles,
+    /// A command without a main record no longer answers with that of `kraft.version`.
+    BareReplies,
 }
 
 impl Rule {
@@ -125,6 +127,7 @@ impl Rule {
             | Self::OwnedKeys
             | Self::CheckedSwitches
             | Self::FullIsrs
+            | Self::BareReplies
             | Self::ReadFiles => 5,
         }
     }

@@ -28,7 +28,7 @@ use crate::{
     "logDirs": ["7c9e6679-7425-40de-944b-e07fc1f90ae7"],
     "features": { "metadata.version": { "min": 7, "max": 25 } }
 })))]
-#[serde(rename_all = "camelCase")]
+#[serde(remote = "Self", rename_all = "camelCase")]
 pub struct RegisterBrokerRecord {
     /// The UUID of this incarnation. Each new registration of a broker id is a new incarnation.
     #[serde(rename = "internalUUID")]
@@ -63,6 +63,9 @@ pub struct RegisterBrokerRecord {
     /// The levels of each feature that it supports.
     #[schema(value_type = std::collections::BTreeMap<String, FeatureRange>)]
     pub features: BTreeMap<FeatureName, FeatureRange>,
+    /// In reads of Kafka mode: the log directories that get no new replicas.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cordoned_log_dirs: Vec<Uuid>,
 }
 
 impl RegisterBrokerRecord {

@@ -5,8 +5,11 @@
 //! object. So a reader treats all records alike: it replaces or removes the object with the
 //! record's key.
 //!
+//! Reads and lists have a few more fields of partitions and brokers. Some of them change without a
+//! record, so polls, watches and replies leave them empty.
+//!
 //! In JSON a record is an envelope,
-//! `{"type":"metadata","name":NAME,"fields":{…},"timestamp":SECONDS}`. Stored answers and snapshots
+//! `{"type":"metadata","name":NAME,"fields":{…},"timestamp":SECONDS}`. Stored replies and snapshots
 //! use the binary postcard format, in which a record is its timestamp followed by its fields. In
 //! JSON, the fields are in declaration order.
 
@@ -74,20 +77,27 @@ macro_rules! names {
             pub fn timestamp(&self) -> Timestamp {
                 match self { $(Self::$variant(record) => record.timestamp),* }
             }
+        }
 
-            fn serialize_json<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        impl Serialize for Record {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 match self { $(Self::$variant(record) => record.serialize(serializer)),* }
             }
+        }
 
-            fn from_json(envelope: Envelope<String, serde_json::Value>) -> Result<Self, String> {
-                match envelope.name.as_str() {
-                    $($name::NAME => {
-                        let fields = $name::deserialize(envelope.fields);
-                        let fields = fields.map_err(|error| error.to_string())?;
-                        Ok(Stamped { timestamp: envelope.timestamp, fields }.into())
-                    })*
-                    name => Err(format!("{name:?} is not the name of a record")),
-                }
+        impl<'de> Deserialize<'de> for Record {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                let Envelope::<String, serde_json::Value> { r#type, name, fields, timestamp } =
+                    Envelope::deserialize(deserializer)?;
+                let record = match name.as_str() {
+                    _ if r#type != ENVELOPE_TYPE => Err(serde_json::Error::custom(format!(
+                        "the type of the envelope must be {ENVELOPE_TYPE:?}"
+                    ))),
+                    $($name::NAME => serde_json::from_value::<$name>(fields)
+                        .map(|fields| Stamped { timestamp, fields }.into()),)*
+                    _ => Err(serde_json::Error::custom(format!("{name:?} is not the name of a record"))),
+                };
+                record.map_err(D::Error::custom)
             }
         }
     };
@@ -114,9 +124,8 @@ pub struct Stamped<F> {
     pub fields: F,
 }
 
-/// A record of any kind. Cloning one copies a pointer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(remote = "Self")]
+/// A record of any kind. Cloning one copies a pointer. Its form in serde is the envelope in JSON.
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Record {
     /// A broker.
@@ -228,32 +237,6 @@ impl<F: Fields + ToSchema> ToSchema for Stamped<F> {
     }
 }
 
-impl Serialize for Record {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if serializer.is_human_readable() {
-            self.serialize_json(serializer)
-        } else {
-            Self::serialize(self, serializer)
-        }
-    }
-}
-
-impl<'de> Deserialize<'de> for Record {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        if deserializer.is_human_readable() {
-            let envelope = Envelope::deserialize(deserializer)?;
-            if envelope.r#type != ENVELOPE_TYPE {
-                return Err(D::Error::custom(format!(
-                    "the type of the envelope must be {ENVELOPE_TYPE:?}"
-                )));
-            }
-            Self::from_json(envelope).map_err(D::Error::custom)
-        } else {
-            Self::deserialize(deserializer)
-        }
-    }
-}
-
 /// Writes `None` as `""` in JSON, for compatibility with the original HTTP API that YAKt
 /// reimplements.
 mod uuid_or_empty {
@@ -280,18 +263,14 @@ mod uuid_or_empty {
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
         match uuid {
-            None if serializer.is_human_readable() => serializer.serialize_str(""),
-            Some(uuid) if serializer.is_human_readable() => uuid.serialize(serializer),
-            _ => uuid.serialize(serializer),
+            Some(uuid) => uuid.serialize(serializer),
+            None => serializer.serialize_str(""),
         }
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<Option<Uuid>, D::Error> {
-        if !deserializer.is_human_readable() {
-            return Option::deserialize(deserializer);
-        }
         match String::deserialize(deserializer)? {
             text if text.is_empty() => Ok(None),
             text => Uuid::try_parse(&text).map(Some).map_err(D::Error::custom),
@@ -306,7 +285,7 @@ mod tests {
     use super::*;
     use crate::{
         BrokerId, BrokerStatus, ConfigResource, Epoch, LeaderEpoch, PartitionEpoch, PartitionId,
-        RackId, RecordOffset, SecurityProtocol, Uuid,
+        RackId, RecordOffset, Reply, SecurityProtocol, Uuid,
     };
 
     fn partition(leader: Option<Uuid>) -> Record {
@@ -321,6 +300,9 @@ mod tests {
             partition_epoch: PartitionEpoch::ZERO.next(),
             leader_epoch: LeaderEpoch::ZERO,
             recovering: false,
+            eligible_leader_replicas: Vec::new(),
+            last_known_leader: None,
+            below_min_isr: false,
         };
         Stamped { timestamp: Timestamp::from_micros(1_500_000), fields }.into()
     }
@@ -351,6 +333,7 @@ mod tests {
             listeners: vec![],
             log_dirs: vec![],
             features: [].into(),
+            cordoned_log_dirs: Vec::new(),
         };
         assert_eq!(
             serde_json::to_string(&Stamped { timestamp: Timestamp::ZERO, fields: broker }).unwrap(),
@@ -376,8 +359,8 @@ mod tests {
         for record in [partition(None), partition(Some(Uuid::from_u128(9))), config] {
             let json = serde_json::to_string(&record).unwrap();
             assert_eq!(serde_json::from_str::<Record>(&json).unwrap(), record);
-            let bytes = encode_versioned(&record);
-            assert_eq!(decode_versioned::<Record>(&bytes).unwrap(), record);
+            let reply = Reply::Record(record);
+            assert_eq!(decode_versioned(&encode_versioned(&reply)), Ok(reply));
         }
         let unknown = r#"{"type":"metadata","name":"X","fields":{},"timestamp":0}"#;
         assert!(serde_json::from_str::<Record>(unknown).is_err());

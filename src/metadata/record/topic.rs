@@ -34,7 +34,7 @@ pub struct TopicRecord {
     "leaderEpoch": 1,
     "recovering": false
 })))]
-#[serde(rename_all = "camelCase")]
+#[serde(remote = "Self", rename_all = "camelCase")]
 pub struct PartitionRecord {
     /// The partition's number in the topic.
     pub partition_id: PartitionId,
@@ -67,6 +67,15 @@ pub struct PartitionRecord {
     /// Whether the leader was elected uncleanly, and has not reported yet that its log is
     /// consistent.
     pub recovering: bool,
+    /// In lists of Kafka mode: the replicas outside the ISR that have every committed message.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub eligible_leader_replicas: Vec<BrokerId>,
+    /// In lists of Kafka mode: the last leader of a partition that has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_known_leader: Option<BrokerId>,
+    /// In lists: its leader refuses writes with `acks=all`, because too few replicas are in sync.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub below_min_isr: bool,
 }
 
 /// A deleted topic. Its partitions and configs are also deleted.

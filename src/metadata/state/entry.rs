@@ -1,8 +1,7 @@
 //! The content of one offset. Every change of the state is an entry.
 //!
-//! A reader gets its own form of an entry: a [`Record`], or Kafka's bytes. `Record` is frozen. So its
-//! readers get the record of `kraft.version` for an entry of a later kind, which changes nothing for
-//! them.
+//! A reader gets its own form of an entry: a [`Record`], or Kafka's bytes. Some entries of Kafka mode
+//! have no `Record`. Watchers then get that of `kraft.version`, which changes nothing for them.
 
 use std::sync::Arc;
 
@@ -23,7 +22,7 @@ const FIELDS_BYTES: usize = 128;
 /// The whole new value of one object.
 #[derive(Clone, Debug)]
 pub enum Entry {
-    /// An object whose released record has all of its fields.
+    /// An object that consists of its record.
     Plain(Record),
     /// A broker, and its cordoned directories if it has reported them.
     Broker(BrokerEntry, Option<Arc<[Uuid]>>),
@@ -74,16 +73,21 @@ impl Entry {
         if let Self::Inherited(it) = self { &it.0 } else { self }
     }
 
-    /// The released form of this entry, which the command with `stamp` wrote.
-    pub fn to_record(&self, stamp: Timestamp) -> Record {
-        match self.content() {
+    /// The record of this entry, if its kind has one.
+    pub(crate) fn record(&self) -> Option<Record> {
+        Some(match self.content() {
             Self::Plain(record) => record.clone(),
             Self::Broker(broker, _) => broker.clone().into(),
             Self::Partition(PartitionEntry { row, topic, leader, .. }) => {
                 row.to_record(topic.fields.uuid, leader.as_ref().map(|it| it.fields.uuid)).into()
             }
-            _ => kraft_version(stamp).into(),
-        }
+            _ => return None,
+        })
+    }
+
+    /// The record that watchers get for this entry, which the command with `stamp` wrote.
+    pub fn to_record(&self, stamp: Timestamp) -> Record {
+        self.record().unwrap_or_else(|| kraft_version(stamp).into())
     }
 
     /// A rough estimate of its memory. Partitions do not count, because their number is limited.

@@ -8,7 +8,7 @@ use yakt_base::machine::Timestamp;
 use super::partitions::{Lists, Minimum, Shortfalls, shortfall};
 use super::{Row, State, TopicNumber};
 use crate::migrate::rules::{Rule, Rules};
-use crate::{BrokerId, ConfigResource, PartitionRecord, TopicName};
+use crate::{BrokerId, ConfigResource, TopicName};
 
 pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 
@@ -19,14 +19,6 @@ impl State {
         let counts = self.partitions.shortfalls.by_minimum.iter();
         let below = counts.filter(|((minimum, in_sync), _)| *in_sync < self.value_of(*minimum));
         below.map(|(_, count)| count).sum()
-    }
-
-    /// Whether a current `partition` counts towards [`below_min_isr_count`](Self::below_min_isr_count).
-    pub fn is_below_min_isr(&self, partition: &PartitionRecord) -> bool {
-        let slot =
-            || self.partitions.slot(self.topics.number(&partition.topic)?, partition.partition_id);
-        partition.isr.len() < partition.replicas.len()
-            && slot().is_some_and(|slot| self.is_row_below_min_isr(self.partitions.row(slot)))
     }
 
     pub(crate) fn is_row_below_min_isr(&self, row: &Row) -> bool {

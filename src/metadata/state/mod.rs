@@ -336,8 +336,19 @@ impl State {
         Row::of(topic, leader, partition)
     }
 
-    /// The record of the partition in a slot.
+    /// The whole record of the partition in a slot.
     pub(super) fn partition_in(&self, slot: Slot) -> Stamped<PartitionRecord> {
+        let (row, mut record) = (self.partitions.row(slot), self.polled_partition_in(slot));
+        let (lists, fields) = (row.lists(), &mut record.fields);
+        fields.eligible_leader_replicas = lists.elr.to_vec();
+        fields.last_known_leader = lists.last_leader;
+        fields.below_min_isr =
+            fields.isr.len() < fields.replicas.len() && self.is_row_below_min_isr(row);
+        record
+    }
+
+    /// The record of the partition in a slot, as polls, watches and replies have it.
+    pub(super) fn polled_partition_in(&self, slot: Slot) -> Stamped<PartitionRecord> {
         let row = self.partitions.row(slot);
         row.to_record(
             self.topics[row.topic()].fields.uuid,

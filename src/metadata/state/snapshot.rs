@@ -180,6 +180,9 @@ fn read_partitions(
         partition_epoch: PartitionEpoch::ZERO,
         leader_epoch: LeaderEpoch::ZERO,
         recovering: false,
+        eligible_leader_replicas: Vec::new(),
+        last_known_leader: None,
+        below_min_isr: false,
     };
     let mut record = Stamped { timestamp: Timestamp::ZERO, fields };
     let mut known_topic = None;

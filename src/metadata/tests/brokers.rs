@@ -8,9 +8,9 @@ fn a_broker_with_a_session_is_fenced_until_it_has_caught_up() {
     let mut cluster = Cluster::default();
     let session = cluster.register_session(1, 7).unwrap();
     assert_eq!((cluster.status(1), session.broker_epoch.get()), (Fenced, 0));
-    cluster.run(Change::UnfenceBroker(session)).unwrap();
+    cluster.run(Command::UnfenceBroker(session)).unwrap();
     assert_eq!(cluster.status(1), Alive);
-    cluster.run(Change::FenceBroker(session)).unwrap();
+    cluster.run(Command::FenceBroker(session)).unwrap();
     assert_eq!(cluster.status(1), Fenced);
 }
 
@@ -20,8 +20,8 @@ fn a_command_whose_change_was_already_made_writes_nothing() {
     let session = cluster.register_session(1, 7).unwrap();
     let offset = cluster.state.next_offset();
     assert_eq!(cluster.register_session(1, 7), Ok(session));
-    cluster.run(Change::FenceBroker(session)).unwrap();
-    cluster.run(Change::BeginShutdown(session)).unwrap();
+    cluster.run(Command::FenceBroker(session)).unwrap();
+    cluster.run(Command::BeginShutdown(session)).unwrap();
     assert_eq!(cluster.state.next_offset(), offset);
 }
 
@@ -29,9 +29,9 @@ fn a_command_whose_change_was_already_made_writes_nothing() {
 fn a_new_incarnation_waits_for_the_fencing_of_the_old_one() {
     let mut cluster = Cluster::default();
     let old = cluster.register_session(1, 7).unwrap();
-    cluster.run(Change::UnfenceBroker(old)).unwrap();
+    cluster.run(Command::UnfenceBroker(old)).unwrap();
     assert_eq!(cluster.register_session(1, 8), Err(RejectionCode::DuplicateBroker));
-    cluster.run(Change::FenceBroker(old)).unwrap();
+    cluster.run(Command::FenceBroker(old)).unwrap();
     let new = cluster.register_session(1, 8).unwrap();
     // The registration is the last record. Two records that close the old incarnation come before
     // it.
@@ -39,10 +39,10 @@ fn a_new_incarnation_waits_for_the_fencing_of_the_old_one() {
     assert_eq!(new.broker_epoch.get(), offset - 1);
     let old_uuid = Uuid::from_u128(7).into();
     assert_eq!(cluster.state.broker(&old_uuid).unwrap().fields.broker_status, Closed);
-    for change in [Change::UnfenceBroker(old), Change::FenceBroker(old)] {
+    for change in [Command::UnfenceBroker(old), Command::FenceBroker(old)] {
         assert_eq!(cluster.run(change), Err(RejectionCode::StaleBrokerEpoch));
     }
-    cluster.run(Change::UnfenceBroker(new)).unwrap();
+    cluster.run(Command::UnfenceBroker(new)).unwrap();
 }
 
 #[test]
@@ -58,11 +58,11 @@ fn a_broker_without_a_session_is_never_replaced_while_it_lives() {
 fn a_broker_that_shuts_down_hands_over_its_partitions() {
     let mut cluster = Cluster::of(2);
     let session = cluster.register_session(3, 3).unwrap();
-    cluster.run(Change::UnfenceBroker(session)).unwrap();
+    cluster.run(Command::UnfenceBroker(session)).unwrap();
     cluster.topic("shared", &[&[3, 1, 2]]);
     cluster.topic("alone", &[&[3]]);
     assert_eq!(cluster.state.partitions_led_by(id(3)), 2);
-    cluster.run(Change::BeginShutdown(session)).unwrap();
+    cluster.run(Command::BeginShutdown(session)).unwrap();
     assert_eq!(cluster.status(3), Unfenced);
     assert_eq!(cluster.seen("shared"), (vec![1, 2], Some(1), [1, 1]));
     assert_eq!(cluster.seen("alone"), (vec![3], None, [1, 1]));
@@ -82,7 +82,7 @@ fn a_log_directory_has_one_owner() {
         let session = Session { timeout, listeners, log_dirs, features, replaces: None };
         let registration = registration(broker, broker.into());
         let change = RegisterBroker { session: Some(session), ..registration };
-        cluster.run(Change::RegisterBroker(change)).map(drop)
+        cluster.run(Command::RegisterBroker(change)).map(drop)
     };
     assert_eq!(register(1, dir(500)), Ok(()));
     for bad in [vec![], dir(500), dir(1), [dir(501), dir(501)].concat()] {
@@ -97,9 +97,9 @@ fn a_log_directory_has_one_owner() {
 fn a_late_heartbeat_does_not_cancel_a_shutdown() {
     let mut cluster = Cluster::of(1);
     let session = cluster.register_session(3, 3).unwrap();
-    cluster.run(Change::UnfenceBroker(session)).unwrap();
-    cluster.run(Change::BeginShutdown(session)).unwrap();
-    cluster.run(Change::UnfenceBroker(session)).unwrap();
+    cluster.run(Command::UnfenceBroker(session)).unwrap();
+    cluster.run(Command::BeginShutdown(session)).unwrap();
+    cluster.run(Command::UnfenceBroker(session)).unwrap();
     cluster.set(3, Unfenced);
     cluster.topic("new", &[&[3, 1]]);
     assert_eq!(cluster.seen("new"), (vec![1], Some(1), [0, 0]));
@@ -125,6 +125,6 @@ fn a_session_that_has_not_expired_is_not_replaced() {
         (Some(session(Some(first.broker_epoch))), Ok(())),
     ] {
         let change = RegisterBroker { session, ..registration(1, 8) };
-        assert_eq!(cluster.run(Change::RegisterBroker(change)).map(drop), outcome);
+        assert_eq!(cluster.run(Command::RegisterBroker(change)).map(drop), outcome);
     }
 }

@@ -125,7 +125,7 @@ fn a_complete_replica_whose_directory_is_back_is_the_only_candidate() {
         broker.session.as_mut().unwrap().log_dirs.push(Uuid::from_u128(777));
         let register = Command::Register { broker, previous_epoch: None };
         cluster.extend(&register).unwrap();
-        cluster.run(Change::UnfenceBroker(cluster.session(1))).unwrap();
+        cluster.run(Command::UnfenceBroker(cluster.session(1))).unwrap();
         cluster.assign(0, 0);
         cluster.report_isr(&[2, 1]);
         cluster.stop(&[2]);
@@ -207,7 +207,7 @@ fn the_partitions_of_a_refused_broker_wait_for_it_even_after_its_unregistration(
     let former = cluster.session(2);
     cluster.stop(&[2]);
     let unregister = UnregisterBroker { broker: id(2).into(), epoch: None };
-    cluster.run(Change::UnregisterBroker(unregister)).unwrap();
+    cluster.run(Command::UnregisterBroker(unregister)).unwrap();
     assert_eq!(cluster.leader(), Some(1));
     assert!(cluster.extend(&Command::NoteDivergence(former, DivergentFetch::Ahead)).is_err());
     cluster.extend(&Command::NoteDivergence(former, DivergentFetch::Reset)).unwrap();
@@ -224,7 +224,7 @@ fn a_partition_that_both_histories_add_has_other_leader_epochs_in_each() {
         let epochs = [&mut ahead, &mut first].map(|it| {
             let (topic, assignments) = (topic("t"), Some(vec![refs(&[1, 2])]));
             let change = CreatePartitions { topic, count: 2, assignments, seed: 0 };
-            it.run(Change::CreatePartitions(change)).unwrap();
+            it.run(Command::CreatePartitions(change)).unwrap();
             it.state.partition(&topic, nth(1)).unwrap().fields.leader_epoch.get()
         });
         assert_eq!((epochs[0], epochs[1] >= 1_000), (0, skips));

@@ -46,7 +46,7 @@ impl Cluster {
         let (owner, text) = command.split_once(' ').unwrap();
         let changes = changes(text);
         let outcome =
-            self.run(Change::AlterConfigs(AlterConfigs { resource: resource(owner), changes }));
+            self.run(Command::AlterConfigs(AlterConfigs { resource: resource(owner), changes }));
         assert!(matches!(outcome, Ok(_) | Err(RejectionCode::InvalidConfig)));
         outcome.is_ok()
     }
@@ -187,7 +187,7 @@ fn bad_values_of_version_1_can_be_repaired_and_block_nothing_else() {
 #[test]
 fn a_config_stops_the_deletion_of_topics_from_version_2() {
     let delete = |cluster: &mut Cluster| {
-        cluster.run(Change::DeleteTopic(DeleteTopic { topic: topic("t") })).map(drop)
+        cluster.run(Command::DeleteTopic(DeleteTopic { topic: topic("t") })).map(drop)
     };
     let mut cluster = cluster(1);
     cluster.play(&["all delete.topic.enable=false"]);

@@ -91,7 +91,7 @@ fn the_leaders_cancel_of_a_move_keeps_a_member_of_the_full_isr() {
 
 #[test]
 fn a_removal_a_new_disk_and_kafkas_rule_each_end_the_wait() {
-    let removal = Change::UnregisterBroker(UnregisterBroker { broker: id(2).into(), epoch: None });
+    let removal = Command::UnregisterBroker(UnregisterBroker { broker: id(2).into(), epoch: None });
     let ends: [&dyn Fn(&mut Cluster); 3] =
         [&|it| drop(it.run(removal.clone()).unwrap()), &|it| it.enrol(2, Start::NewDisk), &|it| {
             it.enrol(2, Start::Unclean);
@@ -116,7 +116,7 @@ fn a_sole_replica_and_an_unfenced_one_wait_for_nothing() {
         sole.start(1, Start::Unclean);
         let mut paused = Cluster::founded(level, &[1, 2]);
         paused.stop(&[2, 1]);
-        paused.run(Change::UnfenceBroker(paused.session(1))).unwrap();
+        paused.run(Command::UnfenceBroker(paused.session(1))).unwrap();
         assert_eq!([sole.leader(), paused.leader()], [Some(1); 2]);
     }
 }

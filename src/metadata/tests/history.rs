@@ -1,7 +1,7 @@
 //! Tests of the history.
 
 use yakt_base::codec::encoded_len;
-use yakt_base::machine::{Extension, Progress, Snapshot};
+use yakt_base::machine::Snapshot;
 
 use super::*;
 use crate::{
@@ -26,9 +26,9 @@ impl Cluster {
     }
 
     /// Like `run`, without the check of all invariants.
-    fn run_quickly(&mut self, change: &Change) {
+    fn run_quickly(&mut self, change: &Command) {
         self.clock += 1;
-        self.state.apply(Timestamp::from_micros(self.clock), change).unwrap();
+        self.state.apply(Timestamp::from_micros(self.clock), &change.clone().into()).unwrap();
     }
 }
 
@@ -37,20 +37,20 @@ fn setting(name: &str, value: &str) -> Vec<ConfigChange> {
     vec![ConfigChange { name: name.parse().unwrap(), operation }]
 }
 
-fn topic_config(name: &str, value: &str) -> Change {
+fn topic_config(name: &str, value: &str) -> Command {
     let resource = ConfigResource::Topic("t".parse().unwrap());
-    Change::AlterConfigs(AlterConfigs { resource, changes: setting(name, value) })
+    Command::AlterConfigs(AlterConfigs { resource, changes: setting(name, value) })
 }
 
 #[test]
 fn floods_of_other_changes_are_bounded_and_push_out_no_deletion() {
     let mut cluster = Cluster::of(2);
     cluster.topic("gone", &[&[1], &[2]]);
-    cluster.run(Change::DeleteTopic(DeleteTopic { topic: topic("gone") })).unwrap();
+    cluster.run(Command::DeleteTopic(DeleteTopic { topic: topic("gone") })).unwrap();
     cluster.topic("t", &[&[1, 2]]);
     for round in 0..5_100 {
         let isr = cluster.alteration("t", &[1, 2][..=round % 2]);
-        cluster.run_quickly(&Change::AlterPartition(isr));
+        cluster.run_quickly(&Command::AlterPartition(isr));
         let long =
             (round..round + 24).map(|it| format!("{it}:1000000000")).collect::<Vec<_>>().join(",");
         cluster.run_quickly(&topic_config("leader.replication.throttled.replicas", &long));
@@ -80,9 +80,7 @@ fn shown_after_a_flood(version: u32, name: &str, value: fn(u32) -> u32) -> Vec<S
         let changes = setting(name, &value.to_string());
         let change = Command::ForwardConfigs { resource, changes, is_whole: false };
         // `extend` would write a snapshot in each round.
-        cluster.clock += 1;
-        let done = change.begin(&mut cluster.state, Timestamp::from_micros(cluster.clock));
-        assert!(matches!(done, Progress::Done(Ok(_))), "{change:?}");
+        cluster.run_quickly(&change);
     };
     set("log.segment.bytes", 5_000_000);
     (0..5_100).for_each(|round| set(name, value(round)));
@@ -130,10 +128,10 @@ fn found_after_a_loss_in(count: u128) -> (bool, bool) {
     for number in 0..count {
         let empty = CreateTopic::empty(Uuid::from_u128(9 + number), name(number).parse().unwrap());
         let layout = Some(Layout::Assignments(vec![refs(&[1, 2])]));
-        cluster.run_quickly(&Change::CreateTopic(CreateTopic { layout, ..empty }));
+        cluster.run_quickly(&Command::CreateTopic(CreateTopic { layout, ..empty }));
         let resource = ConfigResource::Topic(name(number).parse().unwrap());
         let changes = setting("unclean.leader.election.enable", "true");
-        cluster.run_quickly(&Change::AlterConfigs(AlterConfigs { resource, changes }));
+        cluster.run_quickly(&Command::AlterConfigs(AlterConfigs { resource, changes }));
     }
     cluster.set(2, BrokerStatus::Alive);
     cluster.set(1, BrokerStatus::Fenced);

@@ -64,7 +64,7 @@ impl Cluster {
 
     fn edit(&mut self, owner: &str, text: &str) {
         let change = AlterConfigs { resource: resource(owner), changes: changes(text) };
-        self.run(Change::AlterConfigs(change)).unwrap();
+        self.run(Command::AlterConfigs(change)).unwrap();
     }
 
     fn own(&self, owner: &str, name: &str) -> Option<&str> {
@@ -124,7 +124,7 @@ fn every_end_removes_the_throttle() {
         },
         |it| {
             it.set(2, BrokerStatus::Closed);
-            it.run(Change::DeleteTopic(DeleteTopic { topic: topic("t") })).unwrap();
+            it.run(Command::DeleteTopic(DeleteTopic { topic: topic("t") })).unwrap();
             it.settle();
             assert_eq!(it.throttles(), 6);
             it.order(JobChange::End { id: 1, failure: None, planned: Timestamp::ZERO }).unwrap();

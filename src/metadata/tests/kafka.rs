@@ -1,7 +1,7 @@
 //! Tests of Kafka mode.
 
 use yakt_base::codec::{Parts, encode_versioned};
-use yakt_base::machine::{Extension, Progress, Snapshot};
+use yakt_base::machine::Snapshot;
 
 use super::*;
 use crate::{AllocateProducerIds, Command, KafkaClusterId, KafkaController, ReplicaDirectory};
@@ -18,34 +18,39 @@ impl Cluster {
     }
 
     fn with_kafka_brokers(mut self, count: u32) -> Self {
-        let cluster_id = KafkaClusterId::of(Uuid::from_u128(7));
-        self.extend(&Command::Enable { cluster_id, only_if_unused: true }).unwrap();
+        let cluster_id = KafkaClusterId::of(Uuid::from_u128(7)).to_string();
+        self.extend(&Command::Found { cluster_id, level: None, only_if_unused: true }).unwrap();
         for broker in 1..=count {
             self.register_for_kafka(broker, broker.into()).unwrap();
-            self.run(Change::UnfenceBroker(self.session(broker))).unwrap();
+            self.run(Command::UnfenceBroker(self.session(broker))).unwrap();
         }
         self
     }
 
-    /// Applies a command of Kafka mode, and checks that the state survives a snapshot.
-    pub(super) fn extend(&mut self, change: &Command) -> Result<Record, RejectionCode> {
-        self.clock += 1;
+    /// Applies any command, and checks that the state survives a snapshot.
+    pub(super) fn extend(&mut self, change: &Command) -> Result<Reply, RejectionCode> {
+        self.submit_and_restart(&change.clone().into())
+    }
+
+    /// Like [`extend`](Self::extend), through Kafka's protocol.
+    pub(super) fn trust(&mut self, change: Command) -> Result<Reply, RejectionCode> {
+        self.submit_and_restart(&Submission::trusted(change))
+    }
+
+    fn submit_and_restart(&mut self, change: &Submission) -> Result<Reply, RejectionCode> {
+        let outcome = self.submit(change);
         let now = Timestamp::from_micros(self.clock);
-        let Progress::Done(outcome) = change.begin(&mut self.state, now) else {
-            panic!("it is small")
-        };
-        self.state.check_invariants(now).unwrap();
         let bytes = encode_versioned(&self.state.written());
         let read = State::read(&mut Parts::of(&bytes).unwrap(), now).unwrap();
         assert_eq!(encode_versioned(&read.written()), bytes);
-        outcome.map_err(|rejection| rejection.code)
+        outcome
     }
 
     pub(super) fn register_for_kafka(
         &mut self,
         broker: u32,
         uuid: u128,
-    ) -> Result<Record, RejectionCode> {
+    ) -> Result<Reply, RejectionCode> {
         let any = FeatureRange::new(0, 29).unwrap();
         let session = Session {
             timeout: 9_000_u32.try_into().unwrap(),
@@ -60,13 +65,13 @@ impl Cluster {
             replaces: self.state.broker(&id(broker).into()).map(|last| last.fields.broker_epoch),
         };
         let change = RegisterBroker { session: Some(session), ..registration(broker, uuid) };
-        self.extend(&Command::Trusted(Change::RegisterBroker(change)))
+        self.trust(Command::RegisterBroker(change))
     }
 
     pub(super) fn create_assigned(&mut self, name: &str, lists: Vec<Vec<BrokerRef>>) {
         let empty = CreateTopic::empty(topic(name), name.parse().unwrap());
         let layout = Some(Layout::Assignments(lists));
-        self.run(Change::CreateTopic(CreateTopic { layout, ..empty })).unwrap();
+        self.run(Command::CreateTopic(CreateTopic { layout, ..empty })).unwrap();
     }
 
     /// Moves the replica of broker 1 of a partition of `t` to its directory `number`.
@@ -92,7 +97,7 @@ impl Cluster {
 fn replicas_in_a_failed_directory_leave_the_isr_and_are_not_elected() {
     let mut cluster = Cluster::for_kafka();
     cluster.create_assigned("t", vec![refs(&[1, 2]); 3]);
-    cluster.run(Change::FenceBroker(cluster.session(2))).unwrap();
+    cluster.run(Command::FenceBroker(cluster.session(2))).unwrap();
     cluster.assign(0, 0);
     cluster.assign(1, 1);
     let failure =
@@ -105,8 +110,8 @@ fn replicas_in_a_failed_directory_leave_the_isr_and_are_not_elected() {
 
     // A late assignment to the failed directory counts, and a return of the broker elects nobody.
     cluster.assign(2, 1);
-    cluster.run(Change::FenceBroker(cluster.session(1))).unwrap();
-    cluster.run(Change::UnfenceBroker(cluster.session(1))).unwrap();
+    cluster.run(Command::FenceBroker(cluster.session(1))).unwrap();
+    cluster.run(Command::UnfenceBroker(cluster.session(1))).unwrap();
     assert_eq!([0, 1, 2].map(|it| cluster.led(it).1), [true, false, false]);
     cluster.assign(2, 0);
     assert_eq!(cluster.led(2), (vec![], false));
@@ -121,25 +126,24 @@ fn a_late_report_ends_no_move_into_a_failed_directory() {
     cluster.create_assigned("t", vec![refs(&[2])]);
     cluster.reassign("t", Some(&[1])).unwrap();
     cluster.assign(0, 1);
-    let report =
-        |it: &Cluster| Command::Trusted(Change::AlterPartition(it.alteration("t", &[1, 2])));
+    let report = |it: &Cluster| Command::AlterPartition(it.alteration("t", &[1, 2]));
     let late = report(&cluster);
     let directories = vec![directory(1, 1)];
     cluster.extend(&Command::FailDirectories { broker: cluster.session(1), directories }).unwrap();
-    assert_eq!(cluster.extend(&late), Err(RejectionCode::IneligibleReplica));
+    assert_eq!(cluster.trust(late.clone()), Err(RejectionCode::IneligibleReplica));
     assert_eq!(cluster.led(0), (vec![2], true));
 
     // The broker copies the partition again, into its other directory.
     cluster.assign(0, 0);
-    cluster.extend(&report(&cluster)).unwrap();
+    cluster.trust(report(&cluster)).unwrap();
     assert_eq!(cluster.led(0), (vec![1], true));
 }
 
 #[test]
 fn an_inherited_isr_with_a_failed_directory_keeps_its_good_copy() {
     let report = |cluster: &mut Cluster, isr: &[u32]| {
-        let change = Change::AlterPartition(cluster.alteration("t", isr));
-        cluster.extend(&Command::Trusted(change)).unwrap();
+        let change = Command::AlterPartition(cluster.alteration("t", isr));
+        cluster.trust(change).unwrap();
     };
     let mut old = Cluster::default().at_version(2).with_kafka_brokers(3);
     old.create_assigned("t", vec![refs(&[1])]);
@@ -195,7 +199,7 @@ fn brokers_get_the_records_of_a_change_that_is_too_large_for_watchers() {
         cluster.create_assigned(name, vec![refs(&[1, 2]); 8_000]);
     }
     let before = cluster.state.next_offset();
-    cluster.run(Change::FenceBroker(cluster.session(1))).unwrap();
+    cluster.run(Command::FenceBroker(cluster.session(1))).unwrap();
     assert!(cluster.state.batches_from(before).is_none());
     assert_eq!(cluster.state.kafka_records_from(before).unwrap().count(), 24_002);
 }
@@ -206,8 +210,8 @@ fn two_restores_of_one_state_use_no_epoch_and_no_producer_id_twice() {
     backup.create_assigned("t", vec![refs(&[1, 2])]);
     let counters = |cluster: &mut Cluster| {
         let broker = cluster.session(1);
-        cluster.run(Change::FenceBroker(broker)).unwrap();
-        cluster.run(Change::AllocateProducerIds(AllocateProducerIds { broker })).unwrap();
+        cluster.run(Command::FenceBroker(broker)).unwrap();
+        cluster.run(Command::AllocateProducerIds(AllocateProducerIds { broker })).unwrap();
         let block = &cluster.state.producer_id_block().unwrap().fields;
         let epoch = cluster.state.partition(&topic("t"), nth(0)).unwrap().fields.leader_epoch;
         (epoch, block.first_producer_id..block.next_producer_id, cluster.state.next_offset())

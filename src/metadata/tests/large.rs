@@ -7,11 +7,11 @@ use super::*;
 use crate::{CreatePartitions, DeleteTopic, RecordOffset};
 
 /// Applies `change` in parts. Returns the number of parts.
-fn parts(cluster: &mut Cluster, change: &Change) -> usize {
+fn parts(cluster: &mut Cluster, change: &Command) -> usize {
     cluster.clock += 1;
     let now = Timestamp::from_micros(cluster.clock);
     let mut parts = 1;
-    match cluster.state.begin(now, change) {
+    match cluster.state.begin(now, &change.clone().into()) {
         Progress::Done(outcome) => drop(outcome.unwrap()),
         Progress::More(mut work) => {
             parts = (2..100).find(|_| work(&mut cluster.state).is_some()).expect("it never ends");
@@ -21,15 +21,15 @@ fn parts(cluster: &mut Cluster, change: &Change) -> usize {
     parts
 }
 
-fn create(partitions: u32) -> Change {
+fn create(partitions: u32) -> Command {
     let layout =
         Layout::Counts { partitions: Some(partitions), replication_factor: Some(3), seed: 1 };
     let create = CreateTopic::empty(topic("t"), "t".parse().unwrap());
-    Change::CreateTopic(CreateTopic { layout: Some(layout), ..create })
+    Command::CreateTopic(CreateTopic { layout: Some(layout), ..create })
 }
 
-fn fence(broker: u32) -> Change {
-    Change::UpdateBroker(UpdateBroker {
+fn fence(broker: u32) -> Command {
+    Command::UpdateBroker(UpdateBroker {
         broker: id(broker).into(),
         host: None,
         port: None,
@@ -65,7 +65,7 @@ fn records_that_are_not_kept_still_get_offsets() {
     let (topic, count) = (topic("t"), 12_000);
     let grow = CreatePartitions { topic, count, assignments: None, seed: 2 };
     cluster.run(create(6_000)).unwrap();
-    cluster.run(Change::CreatePartitions(grow)).unwrap();
+    cluster.run(Command::CreatePartitions(grow)).unwrap();
     let before = cluster.state.next_offset();
     assert_eq!(parts(&mut cluster, &fence(1)), 12);
     // The broker's own change takes two more records.
@@ -78,7 +78,7 @@ fn records_that_are_not_kept_still_get_offsets() {
 fn a_large_command_is_applied_in_parts_and_ends_in_the_same_state() {
     const PARTITIONS: u32 = 10_000;
     let mut cluster = Cluster::of(3);
-    let delete = Change::DeleteTopic(DeleteTopic { topic: topic("t") });
+    let delete = Command::DeleteTopic(DeleteTopic { topic: topic("t") });
     let mut whole = cluster.clone();
     for (change, parts_min, partitions) in
         [(create(PARTITIONS), 3, PARTITIONS), (fence(1), 2, PARTITIONS), (delete, 3, 0)]
@@ -96,7 +96,7 @@ fn a_large_command_is_applied_in_parts_and_ends_in_the_same_state() {
 #[test]
 fn each_partition_of_a_command_counts_as_work() {
     let mut cluster = Cluster::of(3);
-    let delete = Change::DeleteTopic(DeleteTopic { topic: topic("t") });
+    let delete = Command::DeleteTopic(DeleteTopic { topic: topic("t") });
     for change in [create(2_500), fence(1), delete] {
         let before = cluster.state.work_done();
         parts(&mut cluster, &change);

@@ -53,7 +53,7 @@ fn a_cordoned_broker_gets_no_new_replica() {
     let mut cluster = Cluster::founded(30, &[1]);
     let broker = cluster.session(2);
     cluster.extend(&Command::Cordon { broker, directories: vec![directory(2, 0)] }).unwrap();
-    cluster.run(Change::FenceBroker(broker)).unwrap();
+    cluster.run(Command::FenceBroker(broker)).unwrap();
     assert_eq!(cluster.reassign("t", Some(&[2])), Err(RejectionCode::InvalidAssignment));
     let all = || Layout::Counts { partitions: None, replication_factor: Some(3), seed: 0 };
     assert_eq!(cluster.create("u", all()), Err(RejectionCode::InvalidReplicationFactor));
@@ -160,10 +160,13 @@ fn chosen_producer_ids_do_not_exhaust_the_blocks_from_version_3() {
         cluster.clock += 1;
         cluster
             .state
-            .apply(Timestamp::from_micros(cluster.clock), &Change::RegisterProducer(producer))
+            .apply(
+                Timestamp::from_micros(cluster.clock),
+                &Command::RegisterProducer(producer).into(),
+            )
             .unwrap();
     }
-    let change = Change::AllocateProducerIds(AllocateProducerIds { broker: cluster.session(1) });
+    let change = Command::AllocateProducerIds(AllocateProducerIds { broker: cluster.session(1) });
     assert_eq!(
         cluster.clone().at_version(2).run(change.clone()),
         Err(RejectionCode::ProducerIdsExhausted)

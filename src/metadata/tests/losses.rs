@@ -48,12 +48,12 @@ impl Cluster {
         let operation = ConfigOperation::Set(value.parse().unwrap());
         let changes = vec![ConfigChange { name: name.parse().unwrap(), operation }];
         let resource = ConfigResource::Topic("t".parse().unwrap());
-        self.run(Change::AlterConfigs(AlterConfigs { resource, changes })).unwrap();
+        self.run(Command::AlterConfigs(AlterConfigs { resource, changes })).unwrap();
     }
 
     pub(super) fn stop(&mut self, brokers: &[u32]) {
         for broker in brokers {
-            self.run(Change::FenceBroker(self.session(*broker))).unwrap();
+            self.run(Command::FenceBroker(self.session(*broker))).unwrap();
         }
     }
 
@@ -77,18 +77,18 @@ impl Cluster {
             broker.session.as_ref().unwrap().replaces.filter(|_| start == Start::Clean);
         match self.state.kafka() {
             Some(_) => self.extend(&Command::Register { broker, previous_epoch }).unwrap(),
-            None => self.run(Change::RegisterBroker(broker)).unwrap(),
+            None => self.extend(&Command::RegisterBroker(broker)).unwrap(),
         };
     }
 
     pub(super) fn start(&mut self, broker: u32, start: Start) {
         self.enrol(broker, start);
-        self.run(Change::UnfenceBroker(self.session(broker))).unwrap();
+        self.run(Command::UnfenceBroker(self.session(broker))).unwrap();
     }
 
     pub(super) fn report_isr(&mut self, isr: &[u32]) {
-        let change = Change::AlterPartition(self.alteration("t", isr));
-        self.extend(&Command::Trusted(change)).unwrap();
+        let change = Command::AlterPartition(self.alteration("t", isr));
+        self.trust(change).unwrap();
     }
 
     pub(super) fn leader(&self) -> Option<u32> {
@@ -97,12 +97,12 @@ impl Cluster {
 
     /// The ISR, the ELR and the last known leader of `t`.
     pub(super) fn claims(&self) -> String {
-        let eligible = self.state.eligible_leaders(&topic("t"), nth(0)).unwrap();
+        let partition = self.first("t");
         format!(
             "{:?} {:?} {:?}",
             self.seen("t").0,
-            numbers(&eligible.replicas),
-            numbers(eligible.last_known.as_slice())
+            numbers(&partition.eligible_leader_replicas),
+            numbers(partition.last_known_leader.as_slice())
         )
     }
 
@@ -186,7 +186,7 @@ fn an_active_broker_that_names_a_new_disk_over_http_loses_the_lead_from_version_
         cluster.topic("t", &[&[1, 2]]);
         let uuid = cluster.state.broker(&id(1).into()).unwrap().fields.uuid;
         let again = RegisterBroker { uuid, ..cluster.enrolment(1, Start::NewDisk) };
-        cluster.run(Change::RegisterBroker(again)).unwrap();
+        cluster.run(Command::RegisterBroker(again)).unwrap();
         assert_eq!(cluster.leader(), Some(leader));
     }
 }
@@ -294,11 +294,11 @@ fn the_last_member_of_a_restored_isr_leads_although_unclean_elections_are_allowe
 
         let mut abandoned = cluster.clone();
         abandoned
-            .run(Change::UnregisterBroker(UnregisterBroker { broker: id(3).into(), epoch: None }))
+            .run(Command::UnregisterBroker(UnregisterBroker { broker: id(3).into(), epoch: None }))
             .unwrap();
         assert_eq!(abandoned.state.unclean_candidates().flatten().count(), 1);
 
-        cluster.run(Change::UnfenceBroker(cluster.session(3))).unwrap();
+        cluster.run(Command::UnfenceBroker(cluster.session(3))).unwrap();
         assert_eq!((cluster.leader(), cluster.state.election_counts().unclean), (Some(3), 0));
         cluster.stop(&[3]);
         cluster.guess();

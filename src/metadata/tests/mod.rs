@@ -6,10 +6,10 @@ use yakt_base::machine::Machine;
 
 use super::feature::{FEATURES, Feature};
 use super::{
-    AlterPartition, BrokerId, BrokerRef, BrokerStatus, Change, CreateTopic, ElectLeaders, Election,
-    FeatureName, FeatureRange, Incarnation, IsrMember, Layout, PartitionId, PartitionRecord,
-    RackId, ReassignPartition, Record, RegisterBroker, RejectionCode, SecurityProtocol, Session,
-    State, Timestamp, UpdateBroker, Uuid,
+    AlterPartition, BrokerId, BrokerRef, BrokerStatus, Command, CreateTopic, ElectLeaders,
+    Election, FeatureName, FeatureRange, Incarnation, IsrMember, Layout, PartitionId,
+    PartitionRecord, RackId, ReassignPartition, Record, RegisterBroker, RejectionCode, Reply,
+    SecurityProtocol, Session, State, Submission, Timestamp, UpdateBroker, Uuid,
 };
 
 mod brokers;
@@ -32,6 +32,7 @@ mod safe_configs;
 mod settings;
 mod snapshots;
 mod stops;
+mod stored;
 mod topics;
 mod upgrades;
 mod versions;
@@ -85,12 +86,16 @@ impl Cluster {
         self
     }
 
-    #[expect(clippy::needless_pass_by_value, reason = "calls are shorter")]
-    fn run(&mut self, change: Change) -> Result<Record, RejectionCode> {
+    /// Applies a command that answers with a record.
+    fn run(&mut self, change: Command) -> Result<Record, RejectionCode> {
+        self.submit(&change.into()).map(|reply| reply.into_record().unwrap())
+    }
+
+    fn submit(&mut self, change: &Submission) -> Result<Reply, RejectionCode> {
         let before = self.state.next_offset();
         self.clock += 1;
         let now = Timestamp::from_micros(self.clock);
-        let outcome = self.state.apply(now, &change);
+        let outcome = self.state.apply(now, change);
         self.state.check_invariants(now).unwrap();
         let is_unchanged = self.state.next_offset() == before;
         assert!(outcome.is_ok() || is_unchanged, "a refused command wrote records: {change:?}");
@@ -98,7 +103,7 @@ impl Cluster {
     }
 
     fn register(&mut self, broker: u32, uuid: u128) -> Record {
-        self.run(Change::RegisterBroker(registration(broker, uuid))).unwrap()
+        self.run(Command::RegisterBroker(registration(broker, uuid))).unwrap()
     }
 
     /// Registers a broker with a session. Returns the session.
@@ -111,7 +116,7 @@ impl Cluster {
             replaces: self.state.broker(&id(broker).into()).map(|last| last.fields.broker_epoch),
         };
         let change = RegisterBroker { session: Some(session), ..registration(broker, uuid) };
-        self.run(Change::RegisterBroker(change))?;
+        self.run(Command::RegisterBroker(change))?;
         let broker_epoch = self.state.broker(&id(broker).into()).unwrap().fields.broker_epoch;
         Ok(Incarnation { broker_id: id(broker), broker_epoch })
     }
@@ -131,7 +136,7 @@ impl Cluster {
             status: Some(status),
             epoch: None,
         };
-        self.run(Change::UpdateBroker(change)).unwrap();
+        self.run(Command::UpdateBroker(change)).unwrap();
     }
 
     fn status(&self, broker: u32) -> BrokerStatus {
@@ -146,7 +151,7 @@ impl Cluster {
 
     fn create(&mut self, name: &str, layout: Layout) -> Result<Record, RejectionCode> {
         let change = CreateTopic::empty(topic(name), name.parse().unwrap());
-        self.run(Change::CreateTopic(CreateTopic { layout: Some(layout), ..change }))
+        self.run(Command::CreateTopic(CreateTopic { layout: Some(layout), ..change }))
     }
 
     /// Partition 0 of a topic.
@@ -167,7 +172,7 @@ impl Cluster {
     /// The leader of a topic's first partition reports a new ISR.
     fn alter(&mut self, name: &str, isr: &[u32]) -> Result<Record, RejectionCode> {
         let change = self.alteration(name, isr);
-        self.run(Change::AlterPartition(change))
+        self.run(Command::AlterPartition(change))
     }
 
     fn alteration(&self, name: &str, isr: &[u32]) -> AlterPartition {
@@ -188,13 +193,13 @@ impl Cluster {
 
     fn elect(&mut self, name: &str, election: Election) -> Result<Record, RejectionCode> {
         let partitions = vec![(topic(name), nth(0))];
-        self.run(Change::ElectLeaders(ElectLeaders { partitions, election }))
+        self.run(Command::ElectLeaders(ElectLeaders { partitions, election }))
     }
 
     fn reassign(&mut self, name: &str, target: Option<&[u32]>) -> Result<Record, RejectionCode> {
         let replicas = target.map(refs);
         let change = ReassignPartition { topic: topic(name), partition_id: nth(0), replicas };
-        self.run(Change::ReassignPartition(change))
+        self.run(Command::ReassignPartition(change))
     }
 }
 

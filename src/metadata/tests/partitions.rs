@@ -50,7 +50,7 @@ fn a_partition_without_active_replicas_waits_for_its_first_replica() {
         adding: vec![],
         leader: LeaderChoice::Preferred,
     };
-    cluster.run(Change::CreatePartition(change)).unwrap();
+    cluster.run(Command::CreatePartition(change)).unwrap();
     let seen = |cluster: &Cluster| {
         let partition = cluster.state.partition(&topic("t"), nth(1)).unwrap().fields;
         (partition.isr, partition.leader)
@@ -97,10 +97,10 @@ fn an_isr_change_is_refused_with_kafkas_reason() {
         ),
         (other_incarnation, RejectionCode::IneligibleReplica),
     ] {
-        assert_eq!(cluster.run(Change::AlterPartition(wrong)), Err(code));
+        assert_eq!(cluster.run(Command::AlterPartition(wrong)), Err(code));
     }
-    cluster.run(Change::AlterPartition(right.clone())).unwrap();
-    let late = cluster.run(Change::AlterPartition(right));
+    cluster.run(Command::AlterPartition(right.clone())).unwrap();
+    let late = cluster.run(Command::AlterPartition(right));
     assert_eq!(late, Err(RejectionCode::StalePartitionEpoch));
 }
 
@@ -144,7 +144,7 @@ fn an_unclean_leader_is_elected_only_on_demand_or_by_config() {
     };
     let resource = ConfigResource::Topic("t".parse().unwrap());
     let change = AlterConfigs { resource, changes: vec![enable] };
-    cluster.run(Change::AlterConfigs(change)).unwrap();
+    cluster.run(Command::AlterConfigs(change)).unwrap();
     cluster.set(2, Fenced);
     assert_eq!(cluster.seen("t"), (vec![2], None, [5, 3]));
     cluster.set(1, Alive);
@@ -212,7 +212,7 @@ fn partitions_created_during_a_reassignment_have_the_number_of_replicas_of_its_t
     cluster.reassign("t", Some(&[3, 4])).unwrap();
     let (topic, assignments) = (topic("t"), Some(vec![refs(&[1, 2])]));
     let change = CreatePartitions { topic, count: 2, assignments, seed: 0 };
-    cluster.run(Change::CreatePartitions(change)).unwrap();
+    cluster.run(Command::CreatePartitions(change)).unwrap();
 }
 
 #[test]

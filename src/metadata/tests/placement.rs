@@ -9,15 +9,20 @@ use super::replay::bytes;
 use super::*;
 use crate::CreatePartitions;
 
-fn create(partitions: u32, factor: u16, seed: u64) -> Change {
+fn create(partitions: u32, factor: u16, seed: u64) -> Command {
     let (partitions, replication_factor) = (Some(partitions), Some(factor));
     let layout = Some(Layout::Counts { partitions, replication_factor, seed });
     let empty = CreateTopic::empty(topic("t"), "t".parse().unwrap());
-    Change::CreateTopic(CreateTopic { layout, ..empty })
+    Command::CreateTopic(CreateTopic { layout, ..empty })
 }
 
-fn grow(count: u32, seed: u64) -> Change {
-    Change::CreatePartitions(CreatePartitions { topic: topic("t"), count, assignments: None, seed })
+fn grow(count: u32, seed: u64) -> Command {
+    Command::CreatePartitions(CreatePartitions {
+        topic: topic("t"),
+        count,
+        assignments: None,
+        seed,
+    })
 }
 
 /// Brokers 1 to `brokers`. Broker n is in rack n modulo `racks`.
@@ -26,7 +31,7 @@ fn in_racks(brokers: u32, racks: u32) -> Cluster {
     for broker in 1..=brokers {
         let rack_id = format!("r{}", broker % racks).parse().unwrap();
         let change = RegisterBroker { rack_id, ..registration(broker, broker.into()) };
-        cluster.run(Change::RegisterBroker(change)).unwrap();
+        cluster.run(Command::RegisterBroker(change)).unwrap();
     }
     cluster
 }
@@ -73,7 +78,7 @@ fn even_successors_cost_a_broker_at_most_one_replica_and_only_rarely() {
 fn a_fenced_rack_gets_its_replicas_but_no_leader() {
     let mut cluster = in_racks(6, 3);
     cluster.set(3, BrokerStatus::Fenced);
-    cluster.run(Change::BeginShutdown(cluster.session(6))).unwrap();
+    cluster.run(Command::BeginShutdown(cluster.session(6))).unwrap();
     for fenced in [3, 6] {
         let mut cluster = cluster.clone();
         if fenced == 6 {

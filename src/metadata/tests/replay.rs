@@ -11,7 +11,7 @@ use crate::{CreatePartitions, DeleteTopic, RecordOffset, RegisterProducer, Unreg
 
 /// A random command. There are few broker ids and topic names, so that commands often concern the
 /// same object.
-fn change() -> impl Strategy<Value = Change> {
+fn change() -> impl Strategy<Value = Command> {
     let broker = 1..5_u32;
     let status = prop::sample::select(vec![
         BrokerStatus::Fenced,
@@ -26,9 +26,9 @@ fn change() -> impl Strategy<Value = Change> {
     let replicas = prop::sample::subsequence(vec![1, 2, 3, 4], 1..4).prop_shuffle();
     prop_oneof![
         3 => (broker.clone(), any::<u128>())
-            .prop_map(|(broker, uuid)| Change::RegisterBroker(registration(broker, uuid))),
+            .prop_map(|(broker, uuid)| Command::RegisterBroker(registration(broker, uuid))),
         6 => (broker.clone(), status).prop_map(|(broker, status)| {
-            Change::UpdateBroker(UpdateBroker {
+            Command::UpdateBroker(UpdateBroker {
                 broker: id(broker).into(),
                 host: None,
                 port: None,
@@ -38,26 +38,26 @@ fn change() -> impl Strategy<Value = Change> {
             })
         }),
         1 => broker.clone().prop_map(|broker| {
-            Change::UnregisterBroker(UnregisterBroker { broker: id(broker).into(), epoch: None })
+            Command::UnregisterBroker(UnregisterBroker { broker: id(broker).into(), epoch: None })
         }),
         3 => (name.clone(), counts).prop_map(|(name, layout)| {
             let change = CreateTopic::empty(topic(name), name.parse().unwrap());
-            Change::CreateTopic(CreateTopic { layout: Some(layout), ..change })
+            Command::CreateTopic(CreateTopic { layout: Some(layout), ..change })
         }),
         1 => name.clone()
-            .prop_map(|name| Change::DeleteTopic(DeleteTopic { topic: topic(name) })),
+            .prop_map(|name| Command::DeleteTopic(DeleteTopic { topic: topic(name) })),
         1 => (name.clone(), 1..9_u32, any::<u64>()).prop_map(|(name, count, seed)| {
             let topic = topic(name);
-            Change::CreatePartitions(CreatePartitions { topic, count, assignments: None, seed })
+            Command::CreatePartitions(CreatePartitions { topic, count, assignments: None, seed })
         }),
         3 => (name, replicas).prop_map(|(name, replicas)| {
             let replicas = Some(refs(&replicas));
             let (topic, partition_id) = (topic(name), nth(0));
-            Change::ReassignPartition(ReassignPartition { topic, partition_id, replicas })
+            Command::ReassignPartition(ReassignPartition { topic, partition_id, replicas })
         }),
         1 => broker.prop_map(|broker| {
             let broker = id(broker).into();
-            Change::RegisterProducer(RegisterProducer { broker, producer_id: None })
+            Command::RegisterProducer(RegisterProducer { broker, producer_id: None })
         }),
     ]
 }

@@ -16,7 +16,7 @@ fn cluster(level: Option<u16>) -> Cluster {
     let (cluster_id, only_if_unused) = (KafkaClusterId::of(Uuid::from_u128(7)), true);
     let founding = match level {
         Some(_) => Command::Found { cluster_id: cluster_id.to_string(), level, only_if_unused },
-        None => Command::Enable { cluster_id, only_if_unused },
+        None => Command::Found { cluster_id: cluster_id.to_string(), level: None, only_if_unused },
     };
     let (listener_name, host, port) =
         ("C".parse().unwrap(), "h".parse().unwrap(), "1".parse().unwrap());
@@ -42,8 +42,8 @@ impl Cluster {
         };
         let change =
             RegisterBroker { session: Some(session), ..registration(broker, broker.into()) };
-        self.extend(&Command::Trusted(Change::RegisterBroker(change))).unwrap();
-        self.run(Change::UnfenceBroker(self.session(broker))).unwrap();
+        self.trust(Command::RegisterBroker(change)).unwrap();
+        self.run(Command::UnfenceBroker(self.session(broker))).unwrap();
     }
 
     /// Sends commands such as `all a=1;b` by `route`. Those that begin with `!` must get error 40.
@@ -57,8 +57,12 @@ impl Cluster {
             };
             let is_whole = route == "whole";
             let outcome = match route {
-                "http" => self.run(Change::AlterConfigs(AlterConfigs { resource: own, changes })),
-                "direct" => self.extend(&Command::AlterConfigs { resource, changes, is_whole }),
+                "http" => {
+                    self.extend(&Command::AlterConfigs(AlterConfigs { resource: own, changes }))
+                }
+                "direct" => {
+                    self.extend(&Command::AlterKafkaConfigs { resource, changes, is_whole })
+                }
                 _ => self.extend(&Command::ForwardConfigs { resource, changes, is_whole }),
             };
             let expected = command.starts_with('!').then_some(RejectionCode::InvalidConfig);
@@ -75,7 +79,7 @@ impl Cluster {
         let mut change = CreateTopic::empty(topic(name), name.parse().unwrap());
         change.layout = Some(Layout::Assignments(vec![refs(&[1])]));
         change.configs = vec![(config.parse().unwrap(), value.parse().unwrap())];
-        self.run(Change::CreateTopic(change))
+        self.run(Command::CreateTopic(change))
     }
 
     fn lists(&self, name: &str) -> bool {
@@ -144,7 +148,7 @@ fn a_deletion_that_a_running_broker_may_refuse_waits_until_it_stops() {
             &["all num.io.threads=32;background.threads=20", "1 listeners=A://:1"],
         );
         cluster.send(route, &["!all num.io.threads", "all background.threads", "!1 listeners"]);
-        cluster.run(Change::FenceBroker(cluster.session(1))).unwrap();
+        cluster.run(Command::FenceBroker(cluster.session(1))).unwrap();
         cluster.send(route, &["all num.io.threads"]);
         cluster.set(1, BrokerStatus::Closed);
         cluster.send(route, &["1 listeners"]);
@@ -237,7 +241,7 @@ fn the_configs_of_a_topic_are_reset_before_its_removal() {
         let mut cluster = cluster(level);
         cluster.send("http", &["t retention.ms=1000;flush.ms=1;segment.ms=1", "t segment.ms"]);
         let before = cluster.state.next_offset();
-        let answer = cluster.run(Change::DeleteTopic(DeleteTopic { topic: topic("t") }));
+        let answer = cluster.run(Command::DeleteTopic(DeleteTopic { topic: topic("t") }));
         assert_eq!(answer.unwrap().name(), "RemoveTopicRecord");
         let batch = cluster.state.batches_from(before).unwrap().next().unwrap();
         let names = batch.records().map(|record| match record {
@@ -393,7 +397,7 @@ fn a_stored_acl_for_a_range_is_named_below_its_level() {
     assert!(upgraded.state.ignored_acls().is_some_and(|it| it.contains("127.0.0.0/8")));
     let name = "metadata.version".parse().unwrap();
     upgraded
-        .run(Change::UpdateFeature(UpdateFeature { name, level: 32, allow_downgrade: false }))
+        .run(Command::UpdateFeature(UpdateFeature { name, level: 32, allow_downgrade: false }))
         .unwrap();
     assert_eq!(upgraded.state.ignored_acls(), None);
 }

@@ -9,7 +9,7 @@ use crate::{
 fn producer(cluster: &mut Cluster, id: Option<u64>) -> Result<u64, RejectionCode> {
     let producer_id = id.map(|id| ProducerId::try_from(id).unwrap());
     let change = RegisterProducer { broker: super::id(1).into(), producer_id };
-    match cluster.run(Change::RegisterProducer(change))? {
+    match cluster.run(Command::RegisterProducer(change))? {
         Record::ProducerIds(record) => Ok(record.fields.producer_id.get()),
         other => panic!("{other:?}"),
     }
@@ -17,7 +17,7 @@ fn producer(cluster: &mut Cluster, id: Option<u64>) -> Result<u64, RejectionCode
 
 fn block(cluster: &mut Cluster) -> [u64; 2] {
     let change = AllocateProducerIds { broker: cluster.session(1) };
-    match cluster.run(Change::AllocateProducerIds(change)).unwrap() {
+    match cluster.run(Command::AllocateProducerIds(change)).unwrap() {
         Record::ProducerIdBlock(record) => {
             [record.fields.first_producer_id, record.fields.next_producer_id].map(ProducerId::get)
         }
@@ -51,7 +51,7 @@ fn alter(
         operation: operation.clone(),
     });
     let change = AlterConfigs { resource: resource.clone(), changes: changes.collect() };
-    cluster.run(Change::AlterConfigs(change))
+    cluster.run(Command::AlterConfigs(change))
 }
 
 fn set(value: &str) -> ConfigOperation {
@@ -123,7 +123,7 @@ fn a_feature_level_needs_the_support_of_every_broker_with_a_session() {
     let mut cluster = Cluster::of(1);
     let mut update = |name: &str, level, allow_downgrade| {
         let change = UpdateFeature { name: name.parse().unwrap(), level, allow_downgrade };
-        cluster.run(Change::UpdateFeature(change)).map(drop)
+        cluster.run(Command::UpdateFeature(change)).map(drop)
     };
     assert_eq!(update("no.such.feature", 1, false), Err(RejectionCode::UnsupportedVersion));
     assert_eq!(update("group.version", 2, false), Err(RejectionCode::UnsupportedVersion));
@@ -137,6 +137,6 @@ fn a_feature_level_needs_the_support_of_every_broker_with_a_session() {
     for (level, outcome) in [(1, lacked), (2, Ok(())), (1, lacked), (0, Ok(()))] {
         let name = "transaction.version".parse().unwrap();
         let change = UpdateFeature { name, level, allow_downgrade: true };
-        assert_eq!(cluster.run(Change::UpdateFeature(change)).map(drop), outcome, "level {level}");
+        assert_eq!(cluster.run(Command::UpdateFeature(change)).map(drop), outcome, "level {level}");
     }
 }

@@ -34,7 +34,7 @@ fn a_damaged_state_is_refused_or_keeps_its_invariants() {
     cluster.topic("t", &[&[1, 2], &[2, 1]]);
     cluster.topic("u", &[&[1]]);
     cluster.reassign("u", Some(&[2])).unwrap();
-    cluster.run(Change::DeleteTopic(crate::DeleteTopic { topic: topic("t") })).unwrap();
+    cluster.run(Command::DeleteTopic(crate::DeleteTopic { topic: topic("t") })).unwrap();
     let now = cluster.state.last_change();
     let bytes = encode_versioned(&cluster.state.written());
     let mut refused = 0;

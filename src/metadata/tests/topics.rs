@@ -59,7 +59,7 @@ fn names_that_differ_only_in_dots_and_underscores_collide() {
     cluster.create("a.b", counts(1, 1)).unwrap();
     assert_eq!(cluster.create("a_b", counts(1, 1)), Err(RejectionCode::CollidingTopicName));
     cluster.create("ab", counts(1, 1)).unwrap();
-    cluster.run(Change::DeleteTopic(DeleteTopic { topic: topic("a.b") })).unwrap();
+    cluster.run(Command::DeleteTopic(DeleteTopic { topic: topic("a.b") })).unwrap();
     cluster.create("a_b", counts(1, 1)).unwrap();
 }
 
@@ -70,7 +70,7 @@ fn new_partitions_are_added_after_the_last_one() {
     let mut grow = |count, assignments: Option<&[&[u32]]>| {
         let assignments = assignments.map(|lists| lists.iter().map(|list| refs(list)).collect());
         let change = CreatePartitions { topic: topic("t"), count, assignments, seed: 7 };
-        cluster.run(Change::CreatePartitions(change)).map(drop)
+        cluster.run(Command::CreatePartitions(change)).map(drop)
     };
     assert_eq!(grow(2, None), Err(RejectionCode::InvalidPartitionCount));
     assert_eq!(grow(3, Some(&[])), Err(RejectionCode::InvalidAssignment));
@@ -91,8 +91,8 @@ fn a_deleted_topic_loses_its_partitions_and_stays_in_diffs_for_ten_minutes() {
     cluster.create("t", counts(2, 1)).unwrap();
     cluster.create("u", counts(1, 1)).unwrap();
     let before = cluster.state.last_change();
-    cluster.run(Change::DeleteTopic(DeleteTopic { topic: topic("t") })).unwrap();
-    let twice = cluster.run(Change::DeleteTopic(DeleteTopic { topic: topic("t") }));
+    cluster.run(Command::DeleteTopic(DeleteTopic { topic: topic("t") })).unwrap();
+    let twice = cluster.run(Command::DeleteTopic(DeleteTopic { topic: topic("t") }));
     assert_eq!(twice, Err(RejectionCode::UnknownTopic));
     assert_eq!((cluster.state.topic_count(), cluster.state.partition_count()), (1, 1));
 

@@ -45,7 +45,7 @@ fn only_the_code_of_a_refusal_is_hashed_from_version_5_on() {
     assert!(hashed(5, &unknown).is_some());
     assert_eq!(hashed(5, &unknown), hashed(5, &refusal(RejectionCode::UnknownTopic, "reworded")));
     assert_ne!(hashed(5, &unknown), hashed(5, &refusal(RejectionCode::UnknownBroker, "")));
-    assert_eq!(hashed(5, &Ok(Cluster::default().register(1, 1))), None);
+    assert_eq!(hashed(5, &Ok(Reply::Record(Cluster::default().register(1, 1)))), None);
     assert_eq!(hashed(4, &unknown), None);
 }
 
@@ -56,8 +56,9 @@ fn nodes_agree_although_the_texts_of_a_refusal_differ() {
     let refused = |version, name| {
         let mut state = Replicated::<State>::at_version(version);
         let key = IdempotencyKey::new("key", 7).ok();
-        let change = Change::DeleteTopic(DeleteTopic { topic: topic(name) });
-        let applied = state.apply(&Proposal::new::<State>(Timestamp::ZERO, key, &change)).unwrap();
+        let change = Command::DeleteTopic(DeleteTopic { topic: topic(name) });
+        let applied =
+            state.apply(&Proposal::new::<State>(Timestamp::ZERO, key, &change.into())).unwrap();
         ((state.effect, state.fingerprint().unwrap()), applied.outcome)
     };
     for (version, agree) in [(4, false), (5, true)] {

@@ -58,7 +58,7 @@ fn an_origin_ends_with_its_move_or_its_topic() {
     cluster.reassign("t", None).unwrap();
     assert_eq!(numbers(&cluster.first("t").replicas), [4, 5, 6]);
     cluster.reassign("t", Some(&[7])).unwrap();
-    cluster.run(Change::DeleteTopic(DeleteTopic { topic: topic("t") })).unwrap();
+    cluster.run(Command::DeleteTopic(DeleteTopic { topic: topic("t") })).unwrap();
     cluster.topic("u", &[&[9, 8]]);
     cluster.reassign("u", Some(&[1])).unwrap();
     cluster.reassign("u", None).unwrap();
@@ -79,7 +79,7 @@ fn a_new_incarnation_makes_a_pending_isr_change_stale() {
         assert_eq!(cluster.seen("t"), (vec![1], Some(1), [version, 0]));
         assert_eq!(cluster.seen("other"), (vec![1], Some(1), [0, 0]));
         assert_eq!(cluster.seen("alone"), (vec![2], Some(2), [2, 2]));
-        assert_eq!(cluster.run(Change::AlterPartition(late)).map(drop), expected);
+        assert_eq!(cluster.run(Command::AlterPartition(late)).map(drop), expected);
     }
 }
 
@@ -87,7 +87,7 @@ fn a_new_incarnation_makes_a_pending_isr_change_stale() {
 fn a_repeated_registration_updates_the_broker() {
     let mut cluster = Cluster::default();
     let session = cluster.register_session(1, 7).unwrap();
-    cluster.run(Change::UnfenceBroker(session)).unwrap();
+    cluster.run(Command::UnfenceBroker(session)).unwrap();
     let (before, offset) = (broker(&cluster, 1), cluster.state.next_offset());
     cluster.register_session(1, 7).unwrap();
     assert_eq!(cluster.state.next_offset(), offset, "the same values change nothing");
@@ -98,7 +98,7 @@ fn a_repeated_registration_updates_the_broker() {
             Session { timeout, listeners, log_dirs, features: features(), replaces: None };
         let (host, rack_id) = ("moved".parse().unwrap(), "r2".parse().unwrap());
         let session = Some(session);
-        Change::RegisterBroker(RegisterBroker { host, rack_id, session, ..registration(1, 7) })
+        Command::RegisterBroker(RegisterBroker { host, rack_id, session, ..registration(1, 7) })
     };
     let log_dirs = vec![Session::default_log_dir(before.uuid)];
     let mut old = cluster.clone().at_version(1);
@@ -123,7 +123,7 @@ fn a_repeated_registration_updates_the_broker() {
 fn fenced_in_shutdown(version: u32) -> Cluster {
     let mut cluster = Cluster::default().at_version(version);
     let session = cluster.register_session(1, 7).unwrap();
-    for change in [Change::UnfenceBroker, Change::BeginShutdown, Change::FenceBroker] {
+    for change in [Command::UnfenceBroker, Command::BeginShutdown, Command::FenceBroker] {
         cluster.run(change(session)).unwrap();
     }
     cluster
@@ -133,7 +133,7 @@ fn fenced_in_shutdown(version: u32) -> Cluster {
 fn a_controlled_shutdown_outlasts_a_fencing() {
     for (version, expected) in [(1, (Alive, false)), (2, (Unfenced, true))] {
         let mut cluster = fenced_in_shutdown(version);
-        cluster.run(Change::UnfenceBroker(cluster.session(1))).unwrap();
+        cluster.run(Command::UnfenceBroker(cluster.session(1))).unwrap();
         assert_eq!((cluster.status(1), broker(&cluster, 1).in_controlled_shutdown), expected);
     }
 }
@@ -154,7 +154,7 @@ fn an_operator_or_a_new_incarnation_ends_a_controlled_shutdown() {
 fn only_a_new_cluster_lowers_a_level_that_could_lose_data() {
     let lower = |mut cluster: Cluster, allow_downgrade| {
         let name = "metadata.version".parse().unwrap();
-        cluster.run(Change::UpdateFeature(UpdateFeature { name, level: 20, allow_downgrade }))?;
+        cluster.run(Command::UpdateFeature(UpdateFeature { name, level: 20, allow_downgrade }))?;
         Ok(cluster.state.feature_level("metadata.version"))
     };
     assert_eq!(lower(Cluster::default(), true), Ok(20));
@@ -162,7 +162,7 @@ fn only_a_new_cluster_lowers_a_level_that_could_lose_data() {
     let (mut had_broker, mut has_topic) = (Cluster::of(1), Cluster::default());
     had_broker.set(1, Closed);
     let empty = CreateTopic::empty(topic("t"), "t".parse().unwrap());
-    has_topic.run(Change::CreateTopic(empty)).unwrap();
+    has_topic.run(Command::CreateTopic(empty)).unwrap();
     for cluster in [had_broker, has_topic, Cluster::default().at_version(1)] {
         assert_eq!(lower(cluster, true), Err(RejectionCode::LossyDowngrade));
     }
@@ -218,6 +218,6 @@ fn a_leaderless_partition_is_a_candidate_once_its_topic_allows_it() {
     let changes =
         vec![ConfigChange { name, operation: ConfigOperation::Set("true".parse().unwrap()) }];
     let resource = ConfigResource::Topic("t".parse().unwrap());
-    cluster.run(Change::AlterConfigs(AlterConfigs { resource, changes })).unwrap();
+    cluster.run(Command::AlterConfigs(AlterConfigs { resource, changes })).unwrap();
     assert_eq!(found(&cluster), [(topic("t"), nth(0))]);
 }

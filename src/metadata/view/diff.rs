@@ -178,7 +178,7 @@ impl State {
     ) -> impl Iterator<Item = Record> + Send + Sync + 'static {
         changes.into_iter().filter_map(move |change| {
             let is_latest = self.partitions.is_latest(&change);
-            is_latest.then(|| self.partition_in(change.1).into())
+            is_latest.then(|| self.polled_partition_in(change.1).into())
         })
     }
 }

@@ -81,7 +81,9 @@ impl Image<'_> {
             list::<TopicRecord>(
                 topics().map(move |number| Record::from(named.topics[number].clone())),
             ),
-            list::<PartitionRecord>(slots.map(move |slot| Record::from(frozen.partition_in(slot)))),
+            list::<PartitionRecord>(
+                slots.map(move |slot| Record::from(frozen.polled_partition_in(slot))),
+            ),
         ];
         if audience == Audience::Broker {
             let producers = state.producers.by_id().clone().into_iter();

@@ -6,26 +6,18 @@ use yakt_base::machine::Timestamp;
 
 use crate::state::{Entry, KafkaMode, Row, State, TopicEntry};
 use crate::{
-    BrokerId, ClientConfig, ConfigName, ConfigResource, ConfigValue, METADATA_VERSION, PartitionId,
-    Record, RecordOffset, Uuid, level,
+    ClientConfig, ConfigName, ConfigResource, ConfigValue, METADATA_VERSION, PartitionId, Record,
+    RecordOffset, RegisterBrokerRecord, Stamped, Uuid, level,
 };
 
-/// The replicas outside the ISR that a partition may elect (KIP-966).
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct EligibleLeaders {
-    /// The eligible leader replicas, which have every committed message.
-    pub replicas: Vec<BrokerId>,
-    /// The last leader of a partition that has none. It is elected if no other replica is eligible.
-    pub last_known: Option<BrokerId>,
-}
-
 impl State {
-    /// The eligible leaders of a partition. `None` if there is no such partition.
-    pub fn eligible_leaders(&self, topic: &Uuid, id: PartitionId) -> Option<EligibleLeaders> {
-        let lists =
-            self.partitions.row(self.partitions.slot(self.topics.number(topic)?, id)?).lists();
-        Some(EligibleLeaders { replicas: lists.elr.to_vec(), last_known: lists.last_leader })
+    /// The record of `broker` with its cordoned log directories, as reads show it.
+    pub fn with_cordons(&self, broker: &Arc<Stamped<RegisterBrokerRecord>>) -> Record {
+        let mut whole = Arc::clone(broker);
+        if let Entry::Broker(_, Some(cordoned)) = self.broker_entry(Arc::clone(broker)) {
+            Arc::make_mut(&mut whole).fields.cordoned_log_dirs = cordoned.to_vec();
+        }
+        whole.into()
     }
 
     /// The log directory of each replica of a partition. `None` outside Kafka mode.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crate::state::{ElectionCounts, Slot, State};
 use crate::{
     BrokerId, BrokerRef, BrokerStatus, ConfigRecord, Election, FeatureLevelRecord, PartitionId,
-    PartitionRecord, ProducerId, ProducerIdBlockRecord, ProducerIdsRecord, RegisterBrokerRecord,
-    RegistrationChangeBrokerRecord, Stamped, TopicRecord, Uuid,
+    PartitionRecord, ProducerId, ProducerIdBlockRecord, ProducerIdsRecord, Record,
+    RegisterBrokerRecord, RegistrationChangeBrokerRecord, Stamped, TopicRecord, Uuid,
 };
 
 /// A list passes this many topics or configs in about 10 ms.
@@ -106,6 +106,13 @@ impl State {
     ) -> impl Iterator<Item = Stamped<PartitionRecord>> + use<'_> {
         let slots = self.topics.number(topic).map(|topic| self.partitions.of_topic(topic, first));
         slots.into_iter().flatten().map(|(_, slot)| self.partition_in(slot))
+    }
+
+    /// The partitions of a topic as polls and watches have them, sorted by number.
+    pub fn polled_partitions_of(&self, topic: &Uuid) -> impl Iterator<Item = Record> + use<'_> {
+        let number = self.topics.number(topic).into_iter();
+        let slots = number.flat_map(|topic| self.partitions.of_topic(topic, PartitionId::MIN));
+        slots.map(|(_, slot)| self.polled_partition_in(slot).into())
     }
 
     /// Every partition, sorted by topic and number.

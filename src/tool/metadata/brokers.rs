@@ -7,8 +7,8 @@ use yakt_controller::api::{CordonBrokersRequest, DiskList, LogDirectory};
 use yakt_controller::client::{Client, ClientError};
 use yakt_metadata::{BrokerId, BrokerRef, PartitionRecord, RegisterBrokerRecord, Stamped};
 
-use super::cordons::Listed;
-use super::listing::Listing;
+use super::cordons::has_only_cordoned_directories;
+use super::listing::{Listing, complete_replicas};
 use super::plan::bytes;
 use super::{Args, Common, Failure, can_stop, counted, heal, jobs, moves, print};
 
@@ -77,16 +77,16 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
     let client = Client::of(common.open().await?);
     match command {
         Command::List => {
-            let brokers = Listed::all(&client).await?;
+            let brokers = client.brokers().await?;
             let known = client.jobs().await?;
             let (cordons, marked) = (known.cordoned_brokers, known.maintenance_brokers);
-            let is_listed = |id| brokers.iter().any(|it| it.parts().0.broker_id == id);
+            let is_listed = |id| brokers.iter().any(|it| it.fields.broker_id == id);
             jobs::note_cordons(cordons.iter().filter(|id| !is_listed(**id)));
             let columns = ["id", "status", "address", "rack", "broker epoch", "session"];
             common.print_list(columns, &brokers, |listed| {
-                let broker = listed.parts().0;
+                let broker = &listed.fields;
                 let is_cordoned =
-                    cordons.contains(&broker.broker_id) || listed.has_only_cordoned_directories();
+                    cordons.contains(&broker.broker_id) || has_only_cordoned_directories(broker);
                 let session =
                     broker.session_timeout_ms.map(|timeout| format!("{:?}", timeout.get()));
                 [
@@ -198,7 +198,7 @@ async fn warn_of_replicas(client: &Client<TokioEnv>, id: BrokerId) -> Result<(),
     let is_last = |it: &PartitionRecord| {
         it.isr == [id]
             || (it.isr.is_empty()
-                && (listing.complete(it).contains(&id) || listing.complete(it).is_empty()))
+                && (complete_replicas(it).contains(&id) || complete_replicas(it).is_empty()))
     };
     let last = rows.iter().filter(|(_, it)| is_last(&it.fields)).count();
     if !rows.is_empty() {
@@ -247,9 +247,7 @@ async fn describe(
     client: &Client<TokioEnv>,
     record: Stamped<RegisterBrokerRecord>,
 ) -> Result<(), Failure> {
-    let record =
-        Listed::read(client.get(&format!("/get_broker_by_id/{}", record.fields.uuid)).await?)?;
-    let (broker, cordoned) = record.parts();
+    let (broker, cordoned) = (&record.fields, &record.fields.cordoned_log_dirs);
     let listing = stored(client, broker.broker_id).await?;
     let (directories, warnings) = disks(client, broker.broker_id).await?;
     if common.json {

@@ -7,7 +7,7 @@ use yakt_controller::api::{ELECTIONS_MAX, ElectLeadersRequest, ElectionType, Par
 use yakt_controller::client::{Client, ClientError};
 use yakt_metadata::{BrokerId, PartitionId, PartitionRecord, Stamped, TopicName};
 
-use super::listing::{Condition, Listing, Row, Troubled};
+use super::listing::{Condition, Listing, Row, Troubled, complete_replicas};
 use super::plan::excerpt;
 use super::unclean::Choices;
 use super::{Common, Failure, counted, ids, print, table};
@@ -67,16 +67,15 @@ fn candidate(listing: &Listing, it: &PartitionRecord, unclean: bool) -> Result<B
             ids(&it.replicas)
         )),
         (Some(id), Some(first)) if id == *first && it.isr.contains(first) => Ok(id),
-        _ if listing.complete(it).is_empty() => Err(format!(
+        _ if complete_replicas(it).is_empty() => Err(format!(
             "no replica is known to have all records; {}accept a loss with --unclean",
-            listing
-                .last_leader(it)
+            it.last_known_leader
                 .map(|id| format!("start its last leader {id}, or "))
                 .unwrap_or_default()
         )),
         _ if it.leader.is_none() => Err(format!(
             "no in-sync replica is active; start broker {}, or accept a loss with --unclean",
-            ids(&listing.complete(it))
+            ids(&complete_replicas(it))
         )),
         (Some(id), Some(first)) => Err(format!(
             "its first replica {first} is not {}",
@@ -207,7 +206,7 @@ fn confirm_loss(
         return Ok(());
     }
     let complete: BTreeSet<_> =
-        needed.iter().flat_map(|(_, it)| listing.complete(&it.fields)).collect();
+        needed.iter().flat_map(|(_, it)| complete_replicas(&it.fields)).collect();
     let absent: Vec<_> = complete.into_iter().filter(|id| !listing.is_active(*id)).collect();
     if !absent.is_empty() {
         print::notice(format_args!(

@@ -1,17 +1,13 @@
 //! Partitions with the names of their topics, and their tables.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use serde_json::Value;
 use yakt_cli::{Failure, print, table};
 use yakt_cluster::env::TokioEnv;
-use yakt_controller::api::PartitionName;
 use yakt_controller::client::{Client, TopicDescription};
 use yakt_metadata::{
     BrokerId, PartitionHealth, PartitionRecord, RegisterBrokerRecord, Stamped, TopicName,
 };
 
-use super::eligible::{self, Eligible};
 use super::{Common, ids};
 
 /// The health of a partition. As in Kafka, a replica that a move adds is not counted as missing.
@@ -19,12 +15,12 @@ use super::{Common, ids};
 pub(crate) enum Condition {
     Healthy,
     UnderReplicated,
-    /// The record does not show it, because it depends on configs.
     BelowMinIsr,
     Offline,
 }
 
 impl Condition {
+    /// Ignores the minimum ISR, which is a second property of a partition.
     pub(crate) fn of(it: &PartitionRecord) -> Self {
         match it.leader {
             None if !it.replicas.is_empty() => Self::Offline,
@@ -74,19 +70,9 @@ impl Troubled {
     }
 }
 
-/// The partitions below the minimum ISR in the topics whose names begin with `prefix`.
-pub(crate) async fn read_below(
-    client: &Client<TokioEnv>,
-    prefix: &str,
-) -> Result<BTreeSet<PartitionName>, Failure> {
-    let mut found = BTreeSet::new();
-    let keep = |_: &TopicName, it: Stamped<_>| _ = found.insert(name_of(&it.fields));
-    client.visit_partitions_below_min_isr(prefix, keep).await?;
-    Ok(found)
-}
-
-const fn name_of(it: &PartitionRecord) -> PartitionName {
-    PartitionName { topic: it.topic, partition_id: it.partition_id }
+/// The replicas that have every committed record.
+pub(crate) fn complete_replicas(it: &PartitionRecord) -> Vec<BrokerId> {
+    [&it.isr[..], &it.eligible_leader_replicas].concat()
 }
 
 pub(super) type Row = (TopicName, Stamped<PartitionRecord>);
@@ -94,22 +80,11 @@ pub(super) type Row = (TopicName, Stamped<PartitionRecord>);
 pub(crate) struct Listing {
     pub(crate) rows: Vec<Row>,
     brokers: Vec<Stamped<RegisterBrokerRecord>>,
-    /// `None` outside Kafka mode, and if all replicas are in sync.
-    eligible: Option<BTreeMap<PartitionName, Eligible>>,
-    below_min_isr: BTreeSet<PartitionName>,
 }
 
 impl Listing {
     pub(crate) async fn of(client: &Client<TokioEnv>, rows: Vec<Row>) -> Result<Self, Failure> {
-        let mut short =
-            rows.iter().filter(|(_, it)| it.fields.isr.len() < it.fields.replicas.len());
-        let (mut eligible, mut below_min_isr) = (None, BTreeSet::new());
-        if let Some((first, _)) = short.next() {
-            let prefix = if short.all(|(name, _)| name == first) { first.as_str() } else { "" };
-            eligible = eligible::read(client, prefix).await?;
-            below_min_isr = read_below(client, prefix).await?;
-        }
-        Ok(Self { rows, brokers: client.brokers().await?, eligible, below_min_isr })
+        Ok(Self { rows, brokers: client.brokers().await? })
     }
 
     pub(crate) async fn read(
@@ -132,13 +107,8 @@ impl Listing {
         topic: Option<&TopicName>,
         troubled: Troubled,
     ) -> Result<Self, Failure> {
-        let below = if troubled.below_min_isr {
-            read_below(client, topic.map_or("", TopicName::as_str)).await?
-        } else {
-            BTreeSet::new()
-        };
         let is_wanted = |it: &PartitionRecord| {
-            troubled.admits(Condition::of(it)) || below.contains(&name_of(it))
+            troubled.admits(Condition::of(it)) || (troubled.below_min_isr && it.below_min_isr)
         };
         if let Some(topic) = topic {
             let wanted = find(client, topic)
@@ -164,54 +134,16 @@ impl Listing {
             .map(|it| it.fields.broker_id)
     }
 
-    fn condition(&self, it: &PartitionRecord) -> Condition {
-        let is_short = it.leader.is_some() && it.isr.len() < it.replicas.len();
-        if is_short && self.below_min_isr.contains(&name_of(it)) {
-            Condition::BelowMinIsr
-        } else {
-            Condition::of(it)
-        }
-    }
-
-    fn eligible(&self, it: &PartitionRecord) -> Option<&Eligible> {
-        self.eligible.as_ref()?.get(&name_of(it))
-    }
-
-    /// The replicas that have every committed record.
-    pub(crate) fn complete(&self, it: &PartitionRecord) -> Vec<BrokerId> {
-        let eligible = self.eligible(it).into_iter().flat_map(|it| &it.replicas);
-        it.isr.iter().chain(eligible).copied().collect()
-    }
-
-    /// The broker that leads by itself when it returns, if no replica is complete.
-    pub(crate) fn last_leader(&self, it: &PartitionRecord) -> Option<BrokerId> {
-        self.eligible(it)?.last_known_leader
-    }
-
     /// Whether `id` may lead.
     pub(crate) fn is_active(&self, id: BrokerId) -> bool {
         let broker = self.brokers.iter().find(|it| it.fields.broker_id == id);
         broker.is_some_and(|it| it.fields.is_active())
     }
 
-    /// The record of a partition, with its eligible leaders.
-    pub(crate) fn record(&self, partition: &Stamped<PartitionRecord>) -> Result<Value, Failure> {
-        let mut record = serde_json::to_value(partition)?;
-        if let Value::Object(later) = serde_json::to_value(self.eligible(&partition.fields))?
-            && let Some(fields) = record["fields"].as_object_mut()
-        {
-            fields.extend(later);
-        }
-        if self.condition(&partition.fields) == Condition::BelowMinIsr {
-            record["fields"]["belowMinIsr"] = true.into();
-        }
-        Ok(record)
-    }
-
     /// The records, each with the name of its topic as `topic`.
     pub(crate) fn json(&self) -> Result<Vec<Value>, Failure> {
         let named = |(name, partition): &Row| {
-            let mut record = self.record(partition)?;
+            let mut record = serde_json::to_value(partition)?;
             record["topic"] = name.as_str().into();
             Ok(record)
         };
@@ -230,7 +162,7 @@ impl Listing {
             ids(&it.isr),
             it.leader_epoch.to_string(),
             if moves.is_empty() { "no".to_owned() } else { moves },
-            self.condition(it).to_string(),
+            if it.below_min_isr { Condition::BelowMinIsr } else { Condition::of(it) }.to_string(),
         ]
     }
 
@@ -243,12 +175,18 @@ impl Listing {
         fn joined<T: Clone>(first: &[T; 7], last: &[T; 2]) -> [T; 9] {
             std::array::from_fn(|n| first.get(n).unwrap_or_else(|| &last[n - first.len()]).clone())
         }
-        if self.rows.iter().all(|(_, it)| self.eligible(&it.fields).is_none()) {
+        let has_none = |it: &PartitionRecord| {
+            it.eligible_leader_replicas.is_empty() && it.last_known_leader.is_none()
+        };
+        if self.rows.iter().all(|(_, it)| has_none(&it.fields)) {
             return print::result(table::table(columns, self.rows.iter().map(cells)));
         }
         let rows = self.rows.iter().map(|row| {
-            let it = self.eligible(&row.1.fields).cloned().unwrap_or_default();
-            joined(&cells(row), &[ids(&it.replicas), ids(it.last_known_leader.as_slice())])
+            let it = &row.1.fields;
+            joined(
+                &cells(row),
+                &[ids(&it.eligible_leader_replicas), ids(it.last_known_leader.as_slice())],
+            )
         });
         print::result(table::table(joined(&columns, &["ELR", "last leader"]), rows))
     }

@@ -12,7 +12,6 @@ pub(super) mod configs;
 mod cordons;
 mod elect;
 pub(super) mod election_rule;
-mod eligible;
 pub(super) mod features;
 mod folders;
 pub(super) mod guard_rails;

@@ -9,7 +9,7 @@ use yakt_controller::client::{Client, TopicDescription};
 use yakt_metadata::{ConfigName, ConfigValue, TopicName, Uuid, stored_number};
 
 use super::configs::setting;
-use super::listing::{Condition, Listing, Troubled, find, read_below};
+use super::listing::{Condition, Listing, Troubled, find};
 use super::{Args, Common, Failure, counted, moves};
 
 #[derive(Subcommand)]
@@ -82,13 +82,11 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         Command::List { prefix, troubled } => list(&common, &client, &prefix, troubled).await,
         Command::Describe { topic } => {
             let TopicDescription { partitions, .. } = find(&client, &topic).await?;
-            let rows = partitions.into_iter().map(|it| (topic.clone(), it)).collect();
-            let listing = Listing::of(&client, rows).await?;
             if common.json {
-                let records = listing.rows.iter().map(|(_, it)| listing.record(it));
-                return common.print_answer(&records.collect::<Result<Vec<_>, _>>()?, "");
+                return common.print_answer(&partitions, "");
             }
-            listing.print_of_one_topic()
+            let rows = partitions.into_iter().map(|it| (topic.clone(), it)).collect();
+            Listing::of(&client, rows).await?.print_of_one_topic()
         }
         Command::Create {
             topic,
@@ -185,12 +183,10 @@ async fn list(
             summary.factor =
                 summary.factor.max(partition.replicas.len().saturating_sub(partition.adding.len()));
             summary.offline += usize::from(condition == Condition::Offline);
+            summary.below_min_isr += usize::from(partition.below_min_isr);
             summary.under_replicated += usize::from(condition == Condition::UnderReplicated);
         });
         counting.await?;
-        for partition in read_below(client, prefix).await? {
-            summaries.entry(partition.topic).or_default().below_min_isr += 1;
-        }
     }
     let empty = Summary::default();
     topics.retain(|topic| {

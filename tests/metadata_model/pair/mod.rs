@@ -9,11 +9,11 @@ use serde_json::Value;
 use yakt::machine::{Applied, Machine, Outcome, Proposal, Replicated, Snapshot, Timestamp};
 use yakt::metadata::{BrokerId, Record};
 use yakt_base::codec::{decode_versioned, encode_versioned};
-use yakt_controller::kafka::inspect::{self, Proposed};
+use yakt_controller::kafka::inspect::{self};
 use yakt_metadata::limits::HISTORY_WINDOW;
 use yakt_metadata::{Audience, Deleted, SnapshotKind, State};
 use yakt_sim_model::kafka::records::same_records;
-use yakt_sim_model::{Command, Model, placed};
+use yakt_sim_model::{Input, Model, placed};
 
 use self::plan::Step;
 
@@ -72,7 +72,7 @@ impl Pair {
         }
     }
 
-    fn apply(&mut self, command: &Command) {
+    fn apply(&mut self, command: &Input) {
         let Some(proposal) = command.proposal(self.state.active_version().machine) else { return };
         let coded = decode_versioned::<Proposal>(&encode_versioned(&proposal));
         assert_eq!(coded.as_ref(), Ok(&proposal));
@@ -87,12 +87,10 @@ impl Pair {
         assert_eq!(applied.stamp.micros(), self.model.now);
         let output = applied.output::<State>().unwrap();
         let outcome = match &output {
-            Some(Ok(_))
-                if matches!((&command.content, &expected), (Proposed::Kafka(_), Ok(None))) =>
-            {
-                Ok(None)
+            Some(Ok(reply)) => {
+                let record = command.record_in(reply, self.model.now, self.model.version).unwrap();
+                Ok(record.filter(|_| expected != Ok(None)))
             }
-            Some(Ok(record)) => Ok(Some(json(record))),
             Some(Err(rejection)) => Err(rejection.code.as_str()),
             None if applied.outcome == Outcome::KeyReused => Err("idempotency_key_reused"),
             None => Ok(None),

@@ -14,12 +14,12 @@ use yakt::metadata::{
 };
 use yakt_controller::kafka::inspect::Proposed;
 use yakt_metadata::{
-    AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, ConfigOperation,
+    AllocateProducerIds, AlterConfigs, AlterPartition, Command, ConfigChange, ConfigOperation,
     CreatePartition, CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Election, IsrMember,
     Layout, ReassignPartition, RegisterBroker, RegisterProducer, Session, UnregisterBroker,
     UpdateBroker, UpdateFeature,
 };
-use yakt_sim_model::{Command, Model};
+use yakt_sim_model::{Input, Model};
 
 /// One step of a case.
 #[derive(Clone, Debug)]
@@ -170,13 +170,13 @@ pub(crate) struct PlannedPartition {
 
 impl Plan {
     /// The command for the present state of `model`.
-    pub(crate) fn command(&self, model: &Model) -> Command {
+    pub(crate) fn command(&self, model: &Model) -> Input {
         let clock = match self.clock {
             Clock::Ahead(micros) => model.now.saturating_add(micros),
             Clock::Behind(micros) => model.now.saturating_sub(micros),
             Clock::Absurd => u64::MAX,
         };
-        Command {
+        Input {
             clock: Timestamp::from_micros(clock),
             key: self
                 .idempotency
@@ -188,7 +188,7 @@ impl Plan {
 
 impl PlannedChange {
     #[expect(clippy::too_many_lines, reason = "a table: each plan, and its command")]
-    fn change(&self, model: &Model) -> Option<Change> {
+    fn change(&self, model: &Model) -> Option<Command> {
         // `model.now` increases with every command, so a UUID derived from it is unused.
         let fresh = Uuid::from_u128(0x1_0000_0000 + u128::from(model.now));
         let uuid = |reuse: Option<usize>, taken: Vec<Uuid>| {
@@ -204,7 +204,7 @@ impl PlannedChange {
         Some(match self {
             Self::Tick => return None,
             Self::Register { id, rack, reuse_uuid, session } => {
-                Change::RegisterBroker(RegisterBroker {
+                Command::RegisterBroker(RegisterBroker {
                     uuid: uuid(*reuse_uuid, model.broker_uuids()),
                     broker_id: BrokerId::try_from(*id).unwrap(),
                     host: "host".parse().unwrap(),
@@ -224,7 +224,7 @@ impl PlannedChange {
                     }),
                 })
             }
-            Self::Update { broker, port, status, epoch } => Change::UpdateBroker(UpdateBroker {
+            Self::Update { broker, port, status, epoch } => Command::UpdateBroker(UpdateBroker {
                 broker: broker.resolve(model),
                 host: port.map(|port| format!("host-{port}").parse().unwrap()),
                 port: port.map(|port| port.to_string().parse().unwrap()),
@@ -232,42 +232,44 @@ impl PlannedChange {
                 status: *status,
                 epoch: epoch.map(|epoch| Epoch::try_from(epoch).unwrap()),
             }),
-            Self::Unregister { broker, epoch } => Change::UnregisterBroker(UnregisterBroker {
+            Self::Unregister { broker, epoch } => Command::UnregisterBroker(UnregisterBroker {
                 broker: broker.resolve(model),
                 epoch: epoch.map(|epoch| Epoch::try_from(epoch).unwrap()),
             }),
             Self::Heartbeat { id, wish, late } => {
                 let session = session(model, *id, *late);
                 match wish {
-                    Wish::Fence => Change::FenceBroker(session),
-                    Wish::Unfence => Change::UnfenceBroker(session),
-                    Wish::ShutDown => Change::BeginShutdown(session),
+                    Wish::Fence => Command::FenceBroker(session),
+                    Wish::Unfence => Command::UnfenceBroker(session),
+                    Wish::ShutDown => Command::BeginShutdown(session),
                 }
             }
-            Self::Topic { name, reuse_uuid, layout, unclean } => Change::CreateTopic(CreateTopic {
-                uuid: uuid(*reuse_uuid, model.topic_uuids()),
-                name: format!("topic{}{}", if name % 2 == 0 { '.' } else { '_' }, name / 2)
-                    .parse()
-                    .unwrap(),
-                layout: layout.as_ref().map(|layout| match layout {
-                    PlannedLayout::Counts { partitions, replicas, seed } => Layout::Counts {
-                        partitions: *partitions,
-                        replication_factor: *replicas,
-                        seed: *seed,
-                    },
-                    PlannedLayout::Assigned(lists) => {
-                        Layout::Assignments(lists.iter().map(resolve).collect())
-                    }
-                }),
-                configs: unclean
-                    .then(|| (config_name(0), "true".parse().unwrap()))
-                    .into_iter()
-                    .collect(),
-            }),
+            Self::Topic { name, reuse_uuid, layout, unclean } => {
+                Command::CreateTopic(CreateTopic {
+                    uuid: uuid(*reuse_uuid, model.topic_uuids()),
+                    name: format!("topic{}{}", if name % 2 == 0 { '.' } else { '_' }, name / 2)
+                        .parse()
+                        .unwrap(),
+                    layout: layout.as_ref().map(|layout| match layout {
+                        PlannedLayout::Counts { partitions, replicas, seed } => Layout::Counts {
+                            partitions: *partitions,
+                            replication_factor: *replicas,
+                            seed: *seed,
+                        },
+                        PlannedLayout::Assigned(lists) => {
+                            Layout::Assignments(lists.iter().map(resolve).collect())
+                        }
+                    }),
+                    configs: unclean
+                        .then(|| (config_name(0), "true".parse().unwrap()))
+                        .into_iter()
+                        .collect(),
+                })
+            }
             Self::Grow { topic: n, more, replicas } => {
                 let topic = topic(*n);
                 let present = model.partition_count(topic);
-                Change::CreatePartitions(CreatePartitions {
+                Command::CreatePartitions(CreatePartitions {
                     topic,
                     count: present + more,
                     assignments: replicas
@@ -276,25 +278,25 @@ impl PlannedChange {
                     seed: u64::from(*more),
                 })
             }
-            Self::Delete { topic: n } => Change::DeleteTopic(DeleteTopic { topic: topic(*n) }),
-            Self::Partition(partition) => Change::CreatePartition(partition.change(model)),
+            Self::Delete { topic: n } => Command::DeleteTopic(DeleteTopic { topic: topic(*n) }),
+            Self::Partition(partition) => Command::CreatePartition(partition.change(model)),
             Self::Alter { partition, isr, recovering, late } => {
-                Change::AlterPartition(alteration(model, *partition, isr, *recovering, *late))
+                Command::AlterPartition(alteration(model, *partition, isr, *recovering, *late))
             }
-            Self::Elect { partition: n, unclean } => Change::ElectLeaders(ElectLeaders {
+            Self::Elect { partition: n, unclean } => Command::ElectLeaders(ElectLeaders {
                 partitions: vec![partition(*n)],
                 election: if *unclean { Election::Unclean } else { Election::Preferred },
             }),
             Self::Reassign { partition: n, replicas } => {
                 let (topic, partition_id) = partition(*n);
                 let replicas = replicas.as_ref().map(resolve);
-                Change::ReassignPartition(ReassignPartition { topic, partition_id, replicas })
+                Command::ReassignPartition(ReassignPartition { topic, partition_id, replicas })
             }
-            Self::Producer { broker, id } => Change::RegisterProducer(RegisterProducer {
+            Self::Producer { broker, id } => Command::RegisterProducer(RegisterProducer {
                 broker: broker.resolve(model),
                 producer_id: id.map(|id| ProducerId::try_from(u64::from(id)).unwrap()),
             }),
-            Self::Block { id, late } => Change::AllocateProducerIds(AllocateProducerIds {
+            Self::Block { id, late } => Command::AllocateProducerIds(AllocateProducerIds {
                 broker: session(model, *id, *late),
             }),
             Self::Config { topic, config, value } => {
@@ -310,9 +312,9 @@ impl PlannedChange {
                 });
                 let operation = value.map_or(ConfigOperation::Delete, ConfigOperation::Set);
                 let changes = vec![ConfigChange { name: config_name(*config), operation }];
-                Change::AlterConfigs(AlterConfigs { resource, changes })
+                Command::AlterConfigs(AlterConfigs { resource, changes })
             }
-            Self::Feature { level, allow_downgrade } => Change::UpdateFeature(UpdateFeature {
+            Self::Feature { level, allow_downgrade } => Command::UpdateFeature(UpdateFeature {
                 name: "transaction.version".parse().unwrap(),
                 level: *level,
                 allow_downgrade: *allow_downgrade,

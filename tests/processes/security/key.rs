@@ -73,6 +73,16 @@ fn the_manual_gives_out_and_revokes_credentials_and_keeps_them_private() {
 
 #[test]
 #[ignore = "tier 2"]
+fn a_node_with_another_key_says_why_it_cannot_join() {
+    let mut cluster = planned(2);
+    succeeds(&cluster, &words("key create other.key"));
+    cluster.run(1, command(&cluster, 1, &KEY));
+    cluster.run(2, command(&cluster, 2, &["--cluster-key=other.key"]));
+    wait_for("the cause", || cluster.node(2).log().find("TLS fails; check this node's key"));
+}
+
+#[test]
+#[ignore = "tier 2"]
 fn nodes_renew_their_certificates_and_replace_their_key_under_load() {
     let cluster = keyed(3, &["--cert-lifetime=8s"]);
     let (load, read) =

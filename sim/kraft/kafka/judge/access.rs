@@ -13,7 +13,7 @@ use yakt_controller::kafka::protocol::security::{
     DeleteAclsRequest, DescribeAclsRequest, EntityPart, QuotaChange, QuotaEntry,
     SaslAuthenticateRequest, SaslHandshakeRequest, ScramUpsertion, acl,
 };
-use yakt_metadata::{Acl, Command as KafkaChange, QuotaEntity, ScramKeys, ScramMechanism};
+use yakt_metadata::{Acl, Command, QuotaEntity, ScramKeys, ScramMechanism};
 use yakt_sim_model::Model;
 
 use super::super::security::{PASSWORD, known_credential, sign};
@@ -81,7 +81,7 @@ fn together(items: Vec<Result<Vec<Rule>, i16>>, exist: bool) -> Items<Wish> {
     });
     let wish = acls
         .collect::<Result<_, _>>()
-        .map(|acls| Proposed::Kafka(KafkaChange::AlterAcls { acls, exist }));
+        .map(|acls| Proposed::Plain(Command::AlterAcls { acls, exist }));
     numbered(items.into_iter().map(|it| it.and(wish.clone())))
 }
 
@@ -186,7 +186,7 @@ fn quotas(entry: &QuotaEntry) -> Wish {
         .iter()
         .map(|it| (it.name.clone(), (!it.removes).then_some(it.value_bits.cast_unsigned())));
     require(is_valid, INVALID_REQUEST)
-        .and(Ok(Proposed::Kafka(KafkaChange::AlterQuotas { entity, changes: changes.collect() })))
+        .and(Ok(Proposed::Plain(Command::AlterQuotas { entity, changes: changes.collect() })))
 }
 
 impl Write for AlterClientQuotasRequest {
@@ -234,7 +234,7 @@ impl Write for AlterUserScramCredentialsRequest {
                 2 => ScramMechanism::Sha512,
                 _ => return Err(error::UNSUPPORTED_SASL_MECHANISM),
             };
-            Ok(Proposed::Kafka(KafkaChange::AlterScram {
+            Ok(Proposed::Plain(Command::AlterScram {
                 user: user.clone(),
                 changes: vec![(mechanism, keys?)],
             }))

@@ -15,15 +15,15 @@ use yakt_controller::kafka::protocol::quorum::FeatureLevels;
 use yakt_controller::kafka::protocol::records::LogRecord;
 use yakt_controller::kafka::protocol::security::acl;
 use yakt_metadata::{
-    AllocateProducerIds, BrokerRef, Change, Command as KafkaChange, FeatureName, FeatureRange,
-    Incarnation, Listener, RegisterBroker, Session, UnregisterBroker, Uuid,
+    AllocateProducerIds, BrokerRef, Command, FeatureName, FeatureRange, Incarnation, Listener,
+    RegisterBroker, Session, UnregisterBroker, Uuid,
 };
 use yakt_sim_model::Model;
 use yakt_sim_model::kafka::records::PROTOCOLS;
 
 use super::case::{Case, Checked, Scene, Step, ensure};
 use super::points::error::{self, INVALID_REGISTRATION as INVALID};
-use super::writes::{Items, Wish, Write, legal, require, trusted, whole};
+use super::writes::{Items, Wish, Write, legal, require, whole};
 
 fn incarnation(id: i32, epoch: i64) -> Result<Incarnation, i16> {
     Ok(Incarnation {
@@ -78,7 +78,7 @@ fn registration(it: &BrokerRegistrationRequest, at: &Scene<'_>) -> Wish {
         session: Some(Session { timeout, listeners, log_dirs, features, replaces: None }),
     };
     let previous_epoch = legal(it.previous_epoch, 0).ok();
-    Ok(Proposed::Kafka(KafkaChange::Register { broker, previous_epoch }))
+    Ok(Proposed::Plain(Command::Register { broker, previous_epoch }))
 }
 
 impl Write for BrokerRegistrationRequest {
@@ -97,13 +97,13 @@ impl Write for BrokerRegistrationRequest {
         let lost = lost.and_then(|it| {
             registration(self, at).and(incarnation(it.broker_id, it.broker_epoch)).ok()
         });
-        lost.into_iter().map(|it| trusted(Change::FenceBroker(it))).collect()
+        lost.into_iter().map(|it| Proposed::Trusted(Command::FenceBroker(it))).collect()
     }
 
     /// Only the leader's memory tells whether the session of a fenced broker is over.
     fn choices(wish: &Proposed, before: &Model, _: Option<&Step>, _: &Case<'_>) -> Vec<Proposed> {
         let mut replacing = wish.clone();
-        if let Proposed::Kafka(KafkaChange::Register { broker, .. }) = &mut replacing
+        if let Proposed::Plain(Command::Register { broker, .. }) = &mut replacing
             && let Some(session) = &mut broker.session
         {
             session.replaces =
@@ -137,22 +137,19 @@ impl Write for BrokerHeartbeatRequest {
         let (leaves, directories) =
             (self.want_fence || self.want_shut_down, self.offline_dirs.clone());
         let changes = [
-            leaves.then_some(Change::FenceBroker(broker)),
-            self.want_shut_down.then_some(Change::BeginShutdown(broker)),
+            leaves.then_some(Command::FenceBroker(broker)),
+            self.want_shut_down.then_some(Command::BeginShutdown(broker)),
             (!leaves && self.last_offset >= self.broker_epoch)
-                .then_some(Change::UnfenceBroker(broker)),
+                .then_some(Command::UnfenceBroker(broker)),
         ];
-        let failure = (!directories.is_empty())
-            .then_some(KafkaChange::FailDirectories { broker, directories });
-        let cordon =
-            cordons(self, at).map(|directories| KafkaChange::Cordon { broker, directories });
+        let failure =
+            (!directories.is_empty()).then_some(Command::FailDirectories { broker, directories });
+        let cordon = cordons(self, at).map(|directories| Command::Cordon { broker, directories });
         changes
             .into_iter()
             .flatten()
-            .map(KafkaChange::Trusted)
-            .chain(failure)
-            .chain(cordon)
-            .map(Proposed::Kafka)
+            .map(Proposed::Trusted)
+            .chain(failure.into_iter().chain(cordon).map(Proposed::Plain))
             .collect()
     }
 
@@ -220,10 +217,9 @@ impl Write for BrokerHeartbeatRequest {
 impl Write for AllocateProducerIdsRequest {
     fn wishes(&self, at: &Scene<'_>) -> Items<Wish> {
         let broker = sender(at, self.broker_id, self.broker_epoch);
-        whole(
-            broker
-                .map(|broker| trusted(Change::AllocateProducerIds(AllocateProducerIds { broker }))),
-        )
+        whole(broker.map(|broker| {
+            Proposed::Trusted(Command::AllocateProducerIds(AllocateProducerIds { broker }))
+        }))
     }
 
     fn errors(answer: &Self::Response) -> Items<i16> {
@@ -243,7 +239,7 @@ impl Write for UnregisterBrokerRequest {
             .and(legal(self.broker_id, error::BROKER_ID_NOT_REGISTERED))
             .map(BrokerRef::Id);
         whole(broker.map(|broker| {
-            trusted(Change::UnregisterBroker(UnregisterBroker { broker, epoch: None }))
+            Proposed::Trusted(Command::UnregisterBroker(UnregisterBroker { broker, epoch: None }))
         }))
     }
 
@@ -259,7 +255,7 @@ impl Write for ControllerRegistrationRequest {
             let fields = json!({
                 "id": self.id, "incarnation": self.incarnation, "listeners": listeners, "features": features,
             });
-            Ok(Proposed::Kafka(KafkaChange::RegisterController(legal(fields, INVALID)?)))
+            Ok(Proposed::Plain(Command::RegisterController(legal(fields, INVALID)?)))
         }))
     }
 
@@ -272,7 +268,7 @@ impl Write for UnregisterControllerRequest {
     fn wishes(&self, at: &Scene<'_>) -> Items<Wish> {
         let admitted = at.may(acl::ALTER).and(require(self.id != at.node, error::INVALID_REQUEST));
         let id = admitted.and(legal(self.id, error::CONTROLLER_ID_NOT_REGISTERED));
-        whole(id.map(|id| Proposed::Kafka(KafkaChange::UnregisterController(id))))
+        whole(id.map(|id| Proposed::Plain(Command::UnregisterController(id))))
     }
 
     fn errors(answer: &Self::Response) -> Items<i16> {

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 
 use yakt_controller::kafka::inspect::Proposed;
 use yakt_metadata::{
-    Change, ChosenLeader, Command as KafkaChange, ConfigResource, Election, ElectionCause,
-    HealChange, JobChange,
+    ChosenLeader, Command, ConfigResource, Election, ElectionCause, HealChange, JobChange,
 };
 use yakt_sim_engine::record::exchanges::Exchange;
 
@@ -27,49 +26,52 @@ pub(super) fn needs_no_request(
     memory: &Memory,
     expired: Option<u64>,
 ) -> bool {
-    use KafkaChange as K;
     let recent = || earlier.iter().rev().take(LAG_STEPS_MAX).map(|it| &it.model);
     match &step.content {
-        Proposed::Plain(Change::FenceBroker(broker)) => {
+        Proposed::Plain(Command::FenceBroker(broker)) => {
             let epoch = broker.broker_epoch.get();
             let heard = memory.heard.get(&epoch.cast_signed());
             step.model.kafka.as_ref().is_some_and(|it| it.first_offset <= epoch)
                 && heard.is_none_or(|heard| Some(*heard) <= expired)
         }
-        Proposed::Plain(Change::ElectLeaders(it)) if it.election == Election::Preferred => recent()
-            .any(|it| {
+        Proposed::Plain(Command::ElectLeaders(it)) if it.election == Election::Preferred => {
+            recent().any(|it| {
                 it.text(&ConfigResource::Broker(None), "auto.leader.rebalance.enable") != "false"
                     || it.jobs.all.values().any(|job| job.state == "running")
-            }),
-        Proposed::Plain(change) => !matches!(
-            change,
-            Change::ElectLeaders(_)
-                | Change::CreateTopic(_)
-                | Change::CreatePartitions(_)
-                | Change::UnfenceBroker(_)
-                | Change::BeginShutdown(_)
-        ),
-        Proposed::Kafka(K::Repair(all)) => {
+            })
+        }
+        Proposed::Plain(Command::Repair(all)) => {
             all.iter().all(|it| memory.repairs.contains(&(it.topic, it.partition_id.get())))
         }
         // The model has checked that the rules call for an automatic election.
-        Proposed::Kafka(K::InstallLeaders(it)) => {
+        Proposed::Plain(Command::InstallLeaders(it)) => {
             let is_confirmed = |it: &ChosenLeader| {
                 memory.repairs.contains(&(it.revival.topic, it.revival.partition_id.get()))
             };
             it.cause == ElectionCause::Automatic || it.choices.iter().all(is_confirmed)
         }
-        Proposed::Kafka(change) => matches!(
+        Proposed::Plain(change) => matches!(
             change,
-            K::Found { .. }
-                | K::Announce(_)
-                | K::Retire(_)
-                | K::SweepTokens { .. }
-                | K::Idle
-                | K::NoteDivergence(..)
-                | K::NoteBroker(..)
-                | K::TurnOnEligible
-                | K::Job(
+            Command::RegisterBroker(_)
+                | Command::UpdateBroker(_)
+                | Command::UnregisterBroker(_)
+                | Command::CreatePartition(_)
+                | Command::AlterPartition(_)
+                | Command::ReassignPartition(_)
+                | Command::DeleteTopic(_)
+                | Command::RegisterProducer(_)
+                | Command::AllocateProducerIds(_)
+                | Command::AlterConfigs(_)
+                | Command::UpdateFeature(_)
+                | Command::Found { .. }
+                | Command::Announce(_)
+                | Command::Retire(_)
+                | Command::SweepTokens { .. }
+                | Command::Idle
+                | Command::NoteDivergence(..)
+                | Command::NoteBroker(..)
+                | Command::TurnOnEligible
+                | Command::Job(
                     JobChange::Advance { .. }
                         | JobChange::End { .. }
                         | JobChange::Settle
@@ -77,6 +79,7 @@ pub(super) fn needs_no_request(
                         | JobChange::Heal(HealChange::Start { .. } | HealChange::Note { .. })
                 )
         ),
+        Proposed::Trusted(_) => false,
         Proposed::Tick | Proposed::Resume => true,
     }
 }

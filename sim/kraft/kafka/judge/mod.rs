@@ -20,7 +20,7 @@ use std::ops::Range;
 
 use yakt_cluster::node::NodeId;
 use yakt_controller::kafka::inspect::Proposed;
-use yakt_metadata::{Command as KafkaChange, State};
+use yakt_metadata::{Command, State};
 
 use self::case::{Call, Case, Memory, Step};
 pub(super) use self::case::{Caller, Sasl};
@@ -141,7 +141,7 @@ impl KafkaJudge {
     pub(super) fn check_idle(&self) -> Result<(), String> {
         let last = self.steps.last();
         case::ensure(
-            last.is_none_or(|step| step.content == Proposed::Kafka(KafkaChange::Idle)),
+            last.is_none_or(|step| step.content == Proposed::Plain(Command::Idle)),
             "a silent log gets no no-op",
         )
     }

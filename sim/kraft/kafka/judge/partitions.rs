@@ -11,16 +11,16 @@ use yakt_controller::kafka::protocol::brokers::{
 use yakt_controller::kafka::protocol::records::{LogRecord, PartitionRecord};
 use yakt_controller::kafka::protocol::security::acl;
 use yakt_metadata::{
-    AlterPartition, BrokerId, Change, Command as KafkaChange, ElectLeaders, Election, IsrMember,
-    JobChange, PartitionId, ReassignPartition, RecordOffset, ReplicaDirectory, Uuid,
+    AlterPartition, BrokerId, Command, ElectLeaders, Election, IsrMember, JobChange, PartitionId,
+    ReassignPartition, RecordOffset, ReplicaDirectory, Uuid,
 };
-use yakt_sim_model::{Model, change_in, election_behind};
+use yakt_sim_model::{Model, election_behind};
 
 use super::brokers::sender;
 use super::case::{Case, Checked, Read, Scene, Step, ensure};
 use super::points::error;
 use super::topics::replicas;
-use super::writes::{Items, Wish, Write, by_name, legal, require, trusted, whole};
+use super::writes::{Items, Wish, Write, by_name, legal, require, whole};
 
 fn key(topic: impl std::fmt::Display, index: i32) -> String {
     format!("{topic}/{index}")
@@ -52,7 +52,7 @@ fn isr_change(
         broker: legal(id, 0).unwrap_or(BrokerId::MAX).into(),
         broker_epoch: (epoch != -1).then(|| legal(epoch, 0).unwrap_or(RecordOffset::MAX)),
     });
-    Ok(trusted(Change::AlterPartition(AlterPartition {
+    Ok(Proposed::Trusted(Command::AlterPartition(AlterPartition {
         topic,
         partition_id: legal(it.index, 0).unwrap_or(PartitionId::MAX),
         leader: sender.broker_id,
@@ -156,10 +156,9 @@ impl Write for AssignReplicasToDirsRequest {
             }
         }
         let broker = sender(at, self.broker_id, self.broker_epoch);
-        items
-            .extend(whole(broker.map(|broker| {
-                Proposed::Kafka(KafkaChange::AssignDirectories { broker, replicas })
-            })));
+        items.extend(whole(
+            broker.map(|broker| Proposed::Plain(Command::AssignDirectories { broker, replicas })),
+        ));
         items
     }
 
@@ -200,7 +199,7 @@ impl Write for ElectLeadersRequest {
         };
         let wish = |name, index| {
             let (election, topic) = (election?, at.topic(name)?);
-            Ok(trusted(Change::ElectLeaders(ElectLeaders {
+            Ok(Proposed::Trusted(Command::ElectLeaders(ElectLeaders {
                 partitions: vec![(topic, find(at, topic, index)?)],
                 election,
             })))
@@ -229,10 +228,10 @@ impl Write for ElectLeadersRequest {
         next: Option<&Step>,
         _: &Case<'_>,
     ) -> Vec<Proposed> {
-        match change_in(wish).and_then(|it| before.possible_choices(it)) {
+        match wish.command().and_then(|it| before.possible_choices(it)) {
             Some(mut all) => {
                 let logged = next.map(|it| it.content.clone());
-                all.extend(logged.filter(|it| election_behind(it).as_ref() == change_in(wish)));
+                all.extend(logged.filter(|it| election_behind(it).as_ref() == wish.command()));
                 all
             }
             None => vec![wish.clone()],
@@ -257,9 +256,9 @@ impl Write for AlterPartitionReassignmentsRequest {
                 (find(at, topic, it.index)?, it.replicas.as_deref().map(replicas).transpose()?);
             let change = ReassignPartition { topic, partition_id, replicas };
             Ok(if self.allows_other_factor {
-                trusted(Change::ReassignPartition(change))
+                Proposed::Trusted(Command::ReassignPartition(change))
             } else {
-                Proposed::Kafka(KafkaChange::ReassignEqually(change))
+                Proposed::Plain(Command::ReassignEqually(change))
             })
         };
         let items = self.topics.iter().flat_map(|topic| {
@@ -279,13 +278,11 @@ impl Write for AlterPartitionReassignmentsRequest {
     /// The node may refuse a move by itself.
     fn choices(wish: &Proposed, before: &Model, _: Option<&Step>, _: &Case<'_>) -> Vec<Proposed> {
         let mut all = vec![wish.clone()];
-        if let Proposed::Kafka(
-            KafkaChange::Trusted(Change::ReassignPartition(it)) | KafkaChange::ReassignEqually(it),
-        ) = wish
+        if let Some(Command::ReassignPartition(it) | Command::ReassignEqually(it)) = wish.command()
             && before.may_refuse_move(it)
         {
             let refusal = JobChange::RefuseMove { topic: it.topic, reason: String::new() };
-            all.push(Proposed::Kafka(KafkaChange::Job(refusal)));
+            all.push(Proposed::Plain(Command::Job(refusal)));
         }
         all
     }

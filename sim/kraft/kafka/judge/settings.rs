@@ -12,9 +12,8 @@ use yakt_controller::kafka::protocol::resource::{
 };
 use yakt_controller::kafka::protocol::security::acl;
 use yakt_metadata::{
-    ClientResource, Command as KafkaChange, ConfigChange, ConfigDefinition, ConfigOperation,
-    ConfigResource, KafkaResource, ResourceType, UpdateFeature, config_definition,
-    config_definitions,
+    ClientResource, Command, ConfigChange, ConfigDefinition, ConfigOperation, ConfigResource,
+    KafkaResource, ResourceType, UpdateFeature, config_definition, config_definitions,
 };
 use yakt_sim_model::Model;
 use yakt_sim_model::kafka::known_configs::{is_known, may_be_secret};
@@ -101,10 +100,10 @@ fn edits(resources: &[EditedResource], is_whole: bool, at: &Scene<'_>) -> Items<
         let resource = owner(at, acl::ALTER_CONFIGS, it.kind, &it.name)?;
         let last: BTreeMap<_, _> = it.configs.iter().map(|edit| (&edit.name, edit)).collect();
         let changes = last.values().map(|edit| change(it.kind, edit)).collect::<Result<_, _>>()?;
-        Ok(Proposed::Kafka(if at.caller.is_forwarded {
-            KafkaChange::ForwardConfigs { resource, changes, is_whole }
+        Ok(Proposed::Plain(if at.caller.is_forwarded {
+            Command::ForwardConfigs { resource, changes, is_whole }
         } else {
-            KafkaChange::AlterConfigs { resource, changes, is_whole }
+            Command::AlterKafkaConfigs { resource, changes, is_whole }
         }))
     };
     merged(resources.iter().map(|it| (format!("{} {}", it.kind, it.name), wish(it))), |_| {
@@ -240,7 +239,7 @@ impl Write for UpdateFeaturesRequest {
     fn wishes(&self, at: &Scene<'_>) -> Items<Wish> {
         let last: BTreeMap<_, _> = self.updates.iter().map(|it| (&it.name, it)).collect();
         let updates = at.may(acl::ALTER).and(last.into_values().map(update).collect());
-        whole(updates.map(|all| Proposed::Kafka(KafkaChange::UpdateFeatures(all))))
+        whole(updates.map(|all| Proposed::Plain(Command::UpdateFeatures(all))))
     }
 
     fn errors(answer: &Self::Response) -> Items<i16> {

@@ -8,9 +8,7 @@ use yakt_controller::kafka::protocol::batch::BatchWriter;
 use yakt_controller::kafka::protocol::records::LogRecord;
 use yakt_controller::kafka::protocol::security::{self, acl};
 use yakt_controller::kafka::protocol::{Header, Request, admin, brokers, encode_request, quorum};
-use yakt_metadata::{
-    Change, Command as KafkaChange, FeatureRange, Incarnation, Session, UpdateFeature, Uuid,
-};
+use yakt_metadata::{Command, FeatureRange, Incarnation, Session, UpdateFeature, Uuid};
 use yakt_sim_model::kafka::records::same_records;
 
 use super::*;
@@ -43,12 +41,12 @@ impl History {
             Self { oracle, judge: KafkaJudge::new(Setup::of_run(&[])), state, index, nanos };
         // No log has a command at index 0.
         history.commit(&Proposed::Tick);
-        history.given(KafkaChange::Found {
+        history.given(Command::Found {
             cluster_id: "id".into(),
             level: Some(33),
             only_if_unused: true,
         });
-        history.given(KafkaChange::Announce(of(voter)));
+        history.given(Command::Announce(of(voter)));
         history
     }
 
@@ -66,16 +64,16 @@ impl History {
     }
 
     /// Commits a command that needs no cause.
-    fn given(&mut self, change: KafkaChange) {
-        self.commit(&Proposed::Kafka(change));
+    fn given(&mut self, change: Command) {
+        self.commit(&Proposed::Plain(change));
         self.judge.steps.last().unwrap().has_cause.set(true);
     }
 
     /// Whether the judge accepts the history after this exchange, during which the node `does` this.
-    fn accepts(&mut self, [frame, answer]: [Vec<u8>; 2], does: Option<KafkaChange>) -> bool {
+    fn accepts(&mut self, [frame, answer]: [Vec<u8>; 2], does: Option<Command>) -> bool {
         let mut caller = Caller { principal: "User:root".to_owned(), ..Caller::default() };
         let number = self.judge.sent(&caller, 1, self.index, &frame);
-        self.commit(&does.map_or(Proposed::Tick, Proposed::Kafka));
+        self.commit(&does.map_or(Proposed::Tick, Proposed::Plain));
         self.judge.received(number, &mut caller, &answer);
         self.is_right()
     }
@@ -85,8 +83,8 @@ impl History {
     }
 }
 
-fn lowering(level: u16) -> KafkaChange {
-    KafkaChange::UpdateFeatures(vec![UpdateFeature {
+fn lowering(level: u16) -> Command {
+    Command::UpdateFeatures(vec![UpdateFeature {
         name: of("share.version"),
         level,
         allow_downgrade: true,
@@ -130,7 +128,7 @@ fn an_envelope_that_ignores_a_denial_or_hides_the_leader_is_caught() {
             }))
         };
         let (mut history, [request, response]) = (History::new(), asked_to_lower(false, error));
-        history.given(KafkaChange::AlterAcls {
+        history.given(Command::AlterAcls {
             acls: [("*", true), ("10.0.0.0/8", false)].map(rule).into(),
             exist: true,
         });
@@ -264,7 +262,7 @@ fn the_fencing_of_a_living_broker_is_caught() {
         });
         let (_, broker_epoch) = history.judge.offsets();
         let broker = Incarnation { broker_id: of(1), broker_epoch: of(broker_epoch) };
-        history.given(KafkaChange::Trusted(Change::RegisterBroker(of(registration))));
+        history.given(Command::Register { broker: of(registration), previous_epoch: None });
         let beat = brokers::BrokerHeartbeatRequest {
             broker_id: 1,
             broker_epoch,
@@ -276,12 +274,9 @@ fn the_fencing_of_a_living_broker_is_caught() {
             is_fenced: false,
             ..Default::default()
         };
-        assert!(history.accepts(
-            frames(&beat, &answer),
-            Some(KafkaChange::Trusted(Change::UnfenceBroker(broker)))
-        ));
+        assert!(history.accepts(frames(&beat, &answer), Some(Command::UnfenceBroker(broker))));
         history.nanos = seconds * 1_000_000_000;
-        history.commit(&Proposed::Plain(Change::FenceBroker(broker)));
+        history.commit(&Proposed::Plain(Command::FenceBroker(broker)));
         history.is_right()
     };
     assert!(accepts(3) && !accepts(2));

@@ -10,7 +10,7 @@ use yakt_controller::kafka::protocol::security::acl;
 use yakt_controller::kafka::protocol::tokens::{
     CreateDelegationTokenRequest, ExpireDelegationTokenRequest, RenewDelegationTokenRequest,
 };
-use yakt_metadata::{Command as KafkaChange, TokenPeriod};
+use yakt_metadata::{Command, TokenPeriod};
 use yakt_sim_model::Model;
 
 use super::super::security::{ANONYMOUS, token_password};
@@ -45,7 +45,7 @@ fn creation(it: &CreateDelegationTokenRequest, at: &Scene<'_>) -> Wish {
         "id": "", "owner": owner, "requester": requester, "renewers": renewers,
         "issuedMs": 0, "expiresMs": limited(at, RENEWAL, life_ms), "expiresMaxMs": life_ms,
     });
-    Ok(Proposed::Kafka(KafkaChange::CreateToken(legal(fields, error::INVALID_REQUEST)?)))
+    Ok(Proposed::Plain(Command::CreateToken(legal(fields, error::INVALID_REQUEST)?)))
 }
 
 impl Write for CreateDelegationTokenRequest {
@@ -59,7 +59,7 @@ impl Write for CreateDelegationTokenRequest {
 
     fn choices(wish: &Proposed, _: &Model, next: Option<&Step>, _: &Case<'_>) -> Vec<Proposed> {
         let mut wish = wish.clone();
-        if let Proposed::Kafka(KafkaChange::CreateToken(it)) = &mut wish
+        if let Proposed::Plain(Command::CreateToken(it)) = &mut wish
             && let Some([LogRecord::Token(logged)]) = next.map(|it| &it.records[..])
         {
             it.id.clone_from(&logged.id);
@@ -85,20 +85,18 @@ fn alteration(password: &[u8], change: TokenPeriod, at: &Scene<'_>) -> Wish {
     let id = at.image.tokens.keys().find(|id| token_password(id) == password);
     let (id, caller) =
         (id.ok_or(error::DELEGATION_TOKEN_NOT_FOUND)?.clone(), at.caller.principal.clone());
-    Ok(Proposed::Kafka(KafkaChange::AlterToken { id, caller, now_ms: 0, change }))
+    Ok(Proposed::Plain(Command::AlterToken { id, caller, now_ms: 0, change }))
 }
 
 /// The leader's time is before or after the token's expiry, or it is in the log.
 fn at_any_time(wish: &Proposed, next: Option<&Step>) -> Vec<Proposed> {
     let mut times = vec![0, i64::MAX];
-    if let Some(Proposed::Kafka(KafkaChange::AlterToken { now_ms, .. })) =
-        next.map(|it| &it.content)
-    {
+    if let Some(Proposed::Plain(Command::AlterToken { now_ms, .. })) = next.map(|it| &it.content) {
         times.push(*now_ms);
     }
     let at_time = |time| {
         let mut wish = wish.clone();
-        if let Proposed::Kafka(KafkaChange::AlterToken { now_ms, .. }) = &mut wish {
+        if let Proposed::Plain(Command::AlterToken { now_ms, .. }) = &mut wish {
             *now_ms = time;
         }
         wish

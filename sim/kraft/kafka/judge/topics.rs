@@ -7,13 +7,13 @@ use yakt_controller::kafka::protocol::admin::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, Growth, NewTopic, TopicRef,
 };
 use yakt_controller::kafka::protocol::security::acl;
-use yakt_metadata::{BrokerRef, Change, CreatePartitions, CreateTopic, DeleteTopic, Layout, Uuid};
+use yakt_metadata::{BrokerRef, Command, CreatePartitions, CreateTopic, DeleteTopic, Layout, Uuid};
 use yakt_sim_model::Model;
 
 use super::case::{Case, Checked, Scene, Step, ensure};
 use super::points::error;
 use super::settings::{known_of_topic, topic_configs};
-use super::writes::{Items, Wish, Write, by_name, legal, merged, require, trial, trusted};
+use super::writes::{Items, Wish, Write, by_name, legal, merged, require, trial};
 use crate::oracle::{is_meant, placement_by_proposer};
 
 /// The seconds of `controller_mutation_rate` that a client can save up.
@@ -129,7 +129,7 @@ fn creation(topic: &NewTopic, at: &Scene<'_>) -> Wish {
     change.configs = configs.clone().into_iter().flatten().collect();
     let layout = configs.and_then(|_| layout(topic, at.model));
     change.layout = Some(layout.clone().unwrap_or(Layout::Assignments(vec![])));
-    let wish = Proposed::Plain(Change::CreateTopic(change));
+    let wish = Proposed::Plain(Command::CreateTopic(change));
     let Err(late) = layout else { return Ok(wish) };
     Err(trial(at.model, &wish, None)
         .err()
@@ -221,7 +221,7 @@ fn growth(it: &Growth, at: &Scene<'_>) -> Wish {
         .map(|all| all.iter().map(|it| replicas(&it.ids)).collect())
         .transpose()?;
     let count = legal(it.count, error::INVALID_PARTITIONS)?;
-    Ok(Proposed::Plain(Change::CreatePartitions(CreatePartitions {
+    Ok(Proposed::Plain(Command::CreatePartitions(CreatePartitions {
         topic,
         count,
         assignments,
@@ -270,7 +270,7 @@ fn deletion(it: &mut TopicRef, at: &Scene<'_>) -> Wish {
     it.name = may(acl::DESCRIBE, name).or(may(acl::DELETE, name)).ok().map(|()| name.clone());
     may(acl::DELETE, name)?;
     it.id = if at.version < 6 { Uuid::nil() } else { topic };
-    Ok(trusted(Change::DeleteTopic(DeleteTopic { topic })))
+    Ok(Proposed::Trusted(Command::DeleteTopic(DeleteTopic { topic })))
 }
 
 impl Write for DeleteTopicsRequest {

@@ -10,7 +10,6 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use yakt_controller::kafka::inspect::Proposed;
 use yakt_controller::kafka::protocol::Request;
-use yakt_metadata::{Change, Command as KafkaChange};
 use yakt_sim_model::kafka::records::same_records;
 use yakt_sim_model::{Model, Placed};
 
@@ -82,10 +81,6 @@ pub(super) trait Write: Request<Response: Debug> + Debug {
 
 pub(super) fn whole<T>(value: T) -> Items<T> {
     vec![(String::new(), value)]
-}
-
-pub(super) const fn trusted(change: Change) -> Proposed {
-    Proposed::Kafka(KafkaChange::Trusted(change))
 }
 
 pub(super) const fn require(holds: bool, code: i16) -> Result<(), i16> {

@@ -4,9 +4,8 @@
 use std::time::Duration;
 
 use yakt_controller::kafka::inspect::Proposed;
-use yakt_metadata::{BrokerId, Change, Command as KafkaChange, ElectionCause, LogEnd};
+use yakt_metadata::{BrokerId, Command, ElectionCause, LogEnd};
 use yakt_sim_engine::check::nanos;
-use yakt_sim_model::change_in;
 
 use super::super::configs::allows_unclean;
 use super::super::disk::stated_directory;
@@ -24,16 +23,15 @@ const ANSWER_NANOS: u64 = 5_000_000_000;
 const GUESS_WAIT: Duration = Duration::from_secs(25);
 
 pub(super) fn is_automatic(command: &Proposed) -> bool {
-    matches!(command, Proposed::Kafka(KafkaChange::InstallLeaders(it)) if it.cause == ElectionCause::Automatic)
+    matches!(command, Proposed::Plain(Command::InstallLeaders(it)) if it.cause == ElectionCause::Automatic)
 }
 
 /// Whether `command` is an election, a repair, or the first step after a restore.
 pub(super) fn may_elect(command: &Proposed) -> bool {
-    matches!(change_in(command), Some(Change::ElectLeaders(_)))
+    matches!(command.command(), Some(Command::ElectLeaders(_)))
         || matches!(
             command,
-            Proposed::Resume
-                | Proposed::Kafka(KafkaChange::InstallLeaders(_) | KafkaChange::Repair(_))
+            Proposed::Resume | Proposed::Plain(Command::InstallLeaders(_) | Command::Repair(_))
         )
 }
 
@@ -53,7 +51,7 @@ impl Judges {
             return Ok(());
         };
         let choices = match command {
-            Proposed::Kafka(KafkaChange::InstallLeaders(it)) => &it.choices[..],
+            Proposed::Plain(Command::InstallLeaders(it)) => &it.choices[..],
             _ => &[],
         };
         let (model, is_automatic) = (self.answers.model(), is_automatic(command));

@@ -2,7 +2,7 @@
 
 use yakt_controller::kafka::inspect::Proposed;
 use yakt_controller::kafka::protocol::resource::BROKER;
-use yakt_metadata::{Command as KafkaChange, DivergentFetch, Finding};
+use yakt_metadata::{Command, DivergentFetch, Finding};
 use yakt_sim_engine::check::nanos;
 
 use super::super::configs::ISR_MIN;
@@ -36,16 +36,16 @@ impl Judges {
         let Some(image) = self.answers.image() else { return Ok(()) };
         let stored = image.configs.get(&(BROKER, String::new(), ISR_MIN.to_owned()));
         let had_minimum = std::mem::replace(&mut self.has_minimum, stored.is_some());
-        let Proposed::Kafka(change) = command else { return Ok(()) };
+        let Proposed::Plain(change) = command else { return Ok(()) };
         for disk in self.disks.iter().map(|it| it.lock()) {
             let is_concerned = match change {
-                KafkaChange::NoteBroker(broker, finding)
+                Command::NoteBroker(broker, finding)
                     if broker.broker_id.get().cast_signed() == disk.id
                         && !is_true(finding, &disk) =>
                 {
                     return Err(format!("findings: {finding:?} is false for broker {}", disk.id));
                 }
-                KafkaChange::NoteDivergence(
+                Command::NoteDivergence(
                     broker,
                     DivergentFetch::Ahead | DivergentFetch::OtherRescue,
                 ) if broker.broker_id.get().cast_signed() == disk.id
@@ -53,13 +53,13 @@ impl Judges {
                 {
                     return Err(format!("findings: broker {} has no other history", disk.id));
                 }
-                KafkaChange::NoteUnreached(Some(node))
+                Command::NoteUnreached(Some(node))
                     if !self.was_misrouted && !was_hindered(&disk, CALL_SECONDS) =>
                 {
                     return Err(format!("findings: broker {} reaches node {node}", disk.id));
                 }
-                KafkaChange::Found { .. } => true,
-                KafkaChange::TurnOnEligible | KafkaChange::UpdateFeatures(_) => {
+                Command::Found { .. } => true,
+                Command::TurnOnEligible | Command::UpdateFeatures(_) => {
                     image.brokers.contains_key(&disk.id)
                 }
                 _ => false,

@@ -260,7 +260,7 @@ fn reports(disks: &[Mutex<Disk>], (_, broker): Harm) -> (bool, bool) {
 
 #[cfg(test)]
 mod tests {
-    use yakt_metadata::Command as KafkaChange;
+    use yakt_metadata::Command;
 
     use super::*;
 
@@ -275,7 +275,7 @@ mod tests {
         fn at(&mut self, minute: u64, change: Option<HealChange>) -> Result<(), String> {
             let now =
                 EntryTime { nanos: minute * 60_000_000_000, stamp: minute * 60_000_000, term: 1 };
-            let job = change.map(|it| Proposed::Kafka(KafkaChange::Job(JobChange::Heal(it))));
+            let job = change.map(|it| Proposed::Plain(Command::Job(JobChange::Heal(it))));
             self.model.jobs.healing.is_on = true;
             self.judge.applied(now, &self.model, &job.unwrap_or(Proposed::Tick), &[])
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use yakt_controller::kafka::inspect::Proposed;
-use yakt_metadata::{Command as KafkaChange, Switch};
+use yakt_metadata::{Command, Switch};
 
 use super::super::image::Image;
 use super::BROKERS;
@@ -37,12 +37,12 @@ impl StaleBrokers {
         image: &Image,
     ) -> Result<(), String> {
         match command {
-            Proposed::Kafka(KafkaChange::Switch { step: Switch::Lead, .. }) => {
+            Proposed::Plain(Command::Switch { step: Switch::Lead, .. }) => {
                 let active = (1..=BROKERS).filter(|id| image.is_active(*id));
                 self.epochs = active.map(|id| (id, image.brokers[&id].broker_epoch)).collect();
                 self.takeover = (now, image.clone());
             }
-            Proposed::Kafka(KafkaChange::Switch {
+            Proposed::Plain(Command::Switch {
                 step: Switch::Yield { .. } | Switch::Retreat { .. },
                 ..
             }) => self.epochs.clear(),
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn a_broker_keeps_its_roles_until_it_reads_the_seal_or_the_time_is_over() {
-        let lead = Proposed::Kafka(KafkaChange::Switch { turn: 0, step: Switch::Lead });
+        let lead = Proposed::Plain(Command::Switch { turn: 0, step: Switch::Lead });
         for (first, after) in [(1, image(true, 1)), (1, image(false, 2)), (2, image(false, 1))] {
             for (time, has_read) in
                 [(Duration::ZERO, false), (Duration::ZERO, true), (PROMISED, false)]

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::super::command::{Label, Unfit, encode_command, encode_extension};
+use super::super::command::{Label, Unfit, encode_command};
 use super::super::*;
 
 const NOW: Timestamp = Timestamp::ZERO;
@@ -177,51 +177,4 @@ fn json_always_has_a_new_field() {
     let item = Item { value: 1, note: "kept".to_owned() };
     let (text, _) = since::in_form(1, || serde_json::to_string(&item).unwrap());
     assert_eq!(text, r#"{"value":1,"note":"kept"}"#);
-}
-
-/// Version 2 added this command beside the others.
-#[derive(Serialize, Deserialize)]
-struct Double;
-
-#[derive(Clone, Default, Serialize, Deserialize)]
-struct Extended(u32);
-
-impl Extension<Extended> for Double {
-    fn version(&self) -> u32 {
-        2
-    }
-
-    fn begin(&self, machine: &mut Extended, _now: Timestamp) -> Progress<Extended> {
-        machine.0 *= 2;
-        Progress::Done(machine.0)
-    }
-}
-
-impl Machine for Extended {
-    const VERSION: u32 = 2;
-    type Command = u32;
-    type Output = u32;
-
-    fn apply(&mut self, _now: Timestamp, number: &u32) -> u32 {
-        self.0 += number;
-        self.0
-    }
-
-    fn read_extension(parts: &mut Parts<'_>) -> Result<Box<dyn Extension<Self>>, DecodeError> {
-        Ok(Box::new(parts.take::<Double>()?))
-    }
-}
-
-#[test]
-fn an_extension_needs_its_version_and_takes_effect_once_for_a_key() {
-    assert_eq!(encode_extension(&Double, 1), Err(Unfit::TooNew(2)));
-    let (key, command) = (IdempotencyKey::new("k", 1).ok(), encode_extension(&Double, 2).ok());
-    let proposal = Proposal { clock: Timestamp::ZERO, key, command };
-    let mut state = Replicated::<Extended>::at_version(2);
-    state.run(Timestamp::ZERO, &3);
-    for _ in 0..2 {
-        assert_eq!(state.apply(&proposal).unwrap().output::<Extended>().unwrap(), Some(6));
-    }
-    let old = Replicated::<First>::default().apply(&proposal);
-    assert!(matches!(old, Err(DecodeError::Unsupported(_))), "{old:?}");
 }

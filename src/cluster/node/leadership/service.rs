@@ -16,7 +16,7 @@ use crate::env::Env;
 use crate::env::rt::{self, Select2};
 use crate::node::error::{ProposeError, ReadError};
 use crate::node::member::Member;
-use crate::node::propose::{AttemptResult, Encoder};
+use crate::node::propose::AttemptResult;
 use crate::node::service::{LeaderService, TypedService};
 use crate::node::timing::{READ_ROUND_LIMIT, RETRY_PAUSE};
 use crate::node::{AnyMachine, AnyNode, Node, NodeParts, REQUEST_DEADLINE};
@@ -97,33 +97,13 @@ impl<E: Env, M: Machine> Node<E, M> {
         command: &M::Command,
         limit: Duration,
     ) -> Result<M::Output, ProposeError> {
-        self.submit_in(term, &|active| encode_command::<M>(command, active), limit).await
-    }
-
-    /// Like [`propose_in`](Self::propose_in), for an extension.
-    #[doc(hidden)]
-    pub async fn propose_extension_in(
-        &self,
-        term: Term,
-        extension: &(impl yakt_base::machine::Extension<M> + serde::Serialize),
-        limit: Duration,
-    ) -> Result<M::Output, ProposeError> {
-        let encoder = |active| yakt_base::machine::command::encode_extension(extension, active);
-        self.submit_in(term, &encoder, limit).await
-    }
-
-    async fn submit_in(
-        &self,
-        term: Term,
-        encoder: Encoder<'_>,
-        limit: Duration,
-    ) -> Result<M::Output, ProposeError> {
         let _request = self.parts.setup.take_request().ok_or(ProposeError::NoLeader)?;
         let _permit = self.parts.setup.proposal_permit()?;
         let member = self.member().ok_or(ProposeError::NoLeader)?;
         let deadline = rt::now::<E>() + limit;
         let command =
-            member.attribute::<M>(member.encode(encoder, deadline).await?, deadline).await?;
+            member.encode(&|active| encode_command::<M>(command, active), deadline).await?;
+        let command = member.attribute::<M>(command, deadline).await?;
         if member.leading_term() != Some(term) {
             return Err(ProposeError::NoLeader);
         }

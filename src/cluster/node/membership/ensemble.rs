@@ -31,6 +31,7 @@ use crate::quiet::Quiet;
 use crate::raft::Peer;
 use crate::raft::network::message::{Call, Hello, Request, Response, Return};
 use crate::raft::network::{HELLO_BYTES_MAX, ask, frame};
+use crate::transport::Untrusted;
 use crate::transport::Wire;
 
 /// Interval at which a node that is alone in its cluster polls the ensemble.
@@ -77,7 +78,7 @@ impl<E: Env> Setup<E> {
                     }
                     Ok(other) => describe(other),
                     Err(error) => {
-                        is_distrusted |= error.to_string().starts_with("the certificate");
+                        is_distrusted |= Untrusted::is_cause_of(&error);
                         error.to_string()
                     }
                 };

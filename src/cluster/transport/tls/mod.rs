@@ -292,8 +292,13 @@ impl Tls {
 
 /// The `error` of a handshake, in plain words.
 fn explained(error: io::Error) -> io::Error {
-    let reason = error.get_ref().and_then(|it| it.downcast_ref()).map(material::reason);
-    reason.map_or(error, invalid)
+    match error.get_ref().and_then(|it| it.downcast_ref()) {
+        Some(cause @ rustls::Error::InvalidCertificate(rustls::CertificateError::Other(_))) => {
+            io::Error::new(io::ErrorKind::InvalidData, Untrusted(material::reason(cause)))
+        }
+        Some(cause) => invalid(material::reason(cause)),
+        None => error,
+    }
 }
 
 fn invalid(reason: impl std::fmt::Display) -> io::Error {

@@ -164,6 +164,7 @@ impl Parser {
             listeners,
             log_dirs: record.log_dirs,
             features: all(&record.features, feature)?,
+            cordoned_log_dirs: Vec::new(),
         };
         Ok(Fact::Broker(broker.into(), record.cordoned_dirs))
     }

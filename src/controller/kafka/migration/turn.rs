@@ -51,15 +51,9 @@ pub(super) struct Turn<'a, E: Env> {
 
 impl<E: Env> Turn<'_, E> {
     pub(super) async fn take(&self, step: Switch) -> Result<(), Halt> {
-        let change = Command::Switch { turn: self.number, step };
+        let change = Command::Switch { turn: self.number, step }.into();
         let proposed = loop {
-            match self
-                .front
-                .service
-                .node()
-                .propose_extension_in(self.term, &change, STEP_LIMIT)
-                .await
-            {
+            match self.front.service.node().propose_in(self.term, &change, STEP_LIMIT).await {
                 // The step was not taken. A late answer of a follower must not undo a won election.
                 Err(ProposeError::NoLeader | ProposeError::Overloaded) => {
                     rt::sleep::<E>(REFUSAL_PAUSE).await;

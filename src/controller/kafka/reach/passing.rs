@@ -76,7 +76,7 @@ impl<E: Env> Front<E> {
     async fn note_unreached(&self, term: Term, node: Option<NodeId>) -> bool {
         let change = Command::NoteUnreached(node);
         matches!(
-            self.service.node().propose_extension_in(term, &change, CHANGE_LIMIT).await,
+            self.service.node().propose_in(term, &change.into(), CHANGE_LIMIT).await,
             Ok(Ok(_))
         )
     }

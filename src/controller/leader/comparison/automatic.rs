@@ -129,7 +129,7 @@ impl<'a, E: Env> AutomaticElections<'a, E> {
             asked,
             choices,
         });
-        self.node.propose_extension_in(self.term, &change, CHANGE_LIMIT).await.ok()?.ok()?;
+        self.node.propose_in(self.term, &change.into(), CHANGE_LIMIT).await.ok()?.ok()?;
         tracing::info!(partitions, "elected leaders after a comparison of logs");
         Some(())
     }

@@ -123,6 +123,6 @@ impl<E: Env> Service<E> {
             return Err(ServiceError::Invalid(reason.to_owned()));
         }
         let change = Command::Job(JobChange::Heal(HealChange::Alter(settings)));
-        self.write_for_kafka(&change, options).await.map(drop)
+        self.write(change, options).await.map(drop)
     }
 }

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use yakt_cluster::env::{Env, rt};
 use yakt_cluster::node::Consistency;
 use yakt_metadata::{
-    BrokerId, Change, Command, JobChange, PartitionKey, ReassignPartition, Record, Rejection,
-    RejectionCode, State,
+    BrokerId, Command, JobChange, PartitionKey, ReassignPartition, Record, Rejection,
+    RejectionCode, Reply, State,
 };
 
 use crate::service::deadline::Deadline;
@@ -45,11 +45,7 @@ struct Beginning {
 
 const fn move_in(command: &Command) -> Option<&ReassignPartition> {
     match command {
-        Command::Plain(Change::ReassignPartition(it))
-        | Command::Trusted(Change::ReassignPartition(it))
-        | Command::ReassignEqually(it)
-            if it.replicas.is_some() =>
-        {
+        Command::ReassignPartition(it) | Command::ReassignEqually(it) if it.replicas.is_some() => {
             Some(it)
         }
         _ => None,
@@ -61,7 +57,8 @@ impl Beginning {
     fn of(state: &State, command: &Command) -> Option<Self> {
         let key = move_in(command).map(|it| (it.topic, it.partition_id))?;
         let before = state.partition(&key.0, key.1)?.fields.replicas;
-        let Ok(Record::Partition(after)) = state.preview_command(state.last_change(), command)
+        let Ok(Reply::Record(Record::Partition(after))) =
+            state.preview(state.last_change(), &command.clone().into())
         else {
             return None;
         };

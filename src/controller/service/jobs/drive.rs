@@ -39,7 +39,7 @@ pub(in crate::service) async fn propose<E: Env>(
     term: Term,
     change: JobChange,
 ) -> Result<(), ServiceError> {
-    node.propose_extension_in(term, &Command::Job(change), CHANGE_LIMIT).await??;
+    node.propose_in(term, &Command::Job(change).into(), CHANGE_LIMIT).await??;
     Ok(())
 }
 
@@ -143,8 +143,8 @@ impl<'a, E: Env> Leader<'a, E> {
             let (broker, reason) = (it.broker, it.to_string());
             let change = JobChange::CancelMove { topic, partition_id, broker, reason };
             let command = Command::Job(change.clone());
-            let tried = state.preview_command(state.last_change(), &command);
-            (state.knows(&command) && tried.is_ok()).then_some(change)
+            (state.knows(&command) && state.preview(state.last_change(), &command.into()).is_ok())
+                .then_some(change)
         };
         if self.look().await?.overflows.iter().find_map(cancel).is_none() {
             return Ok(false);

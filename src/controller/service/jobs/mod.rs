@@ -201,7 +201,7 @@ impl<E: Env> Service<E> {
     ) -> Result<(), ServiceError> {
         let (brokers, is_cordoned) = (broker_set(&request.brokers)?, request.cordoned);
         let change = Command::Job(JobChange::Cordon { brokers, is_cordoned });
-        self.write_for_kafka(&change, options).await.map(drop)
+        self.write(change, options).await.map(drop)
     }
 
     /// Makes `change`, and describes the newest job at that time that `is_meant`.
@@ -218,7 +218,7 @@ impl<E: Env> Service<E> {
             let jobs = view.state.preview_jobs(stamp, &change)?;
             (view, stamp, Some(jobs))
         } else {
-            let stamp = self.write_for_kafka(&Command::Job(change), options).await?.timestamp();
+            let stamp = self.write(Command::Job(change), options).await?.timestamp();
             let view = self.node().read(Consistency::Linearizable, deadline.left()).await;
             (view.map_err(|_| ProposeError::Unknown)?, stamp, None)
         };

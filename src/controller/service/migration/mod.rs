@@ -12,8 +12,8 @@ use yakt_base::machine::{self, Applied, Replicated};
 use yakt_cluster::env::Env;
 use yakt_cluster::node::{Consistency, ProposeError, ReadError};
 use yakt_metadata::{
-    BrokerId, Change, Command, Incarnation, KafkaMode, KafkaVoter, Phase, Rejection, RejectionCode,
-    State, Switch,
+    BrokerId, Command, Incarnation, KafkaMode, KafkaVoter, Phase, Rejection, RejectionCode, State,
+    Switch,
 };
 
 use self::preflight::{MigrationRequest, Preflight, Report, Verdict};
@@ -186,8 +186,7 @@ impl<E: Env> Service<E> {
             state.unarrived_brokers().filter(|id| ids.contains(id) && !options.validate_only);
         for it in stopped.filter_map(|id| state.broker(&id.into())).map(|it| &it.fields) {
             let broker = Incarnation { broker_id: it.broker_id, broker_epoch: it.broker_epoch };
-            match self.propose(&Command::Plain(Change::FenceBroker(broker)), None, &deadline).await
-            {
+            match self.propose(Command::FenceBroker(broker).into(), None, &deadline).await {
                 // A new process has replaced it, or the phase is over.
                 Ok(_) | Err(ServiceError::Rejected(_)) => {}
                 Err(error) => return Err(error),
@@ -284,20 +283,17 @@ impl<E: Env> Service<E> {
     /// Takes `step` in the turn of `state`, and describes the move afterwards.
     async fn take(
         &self,
-        state: &State,
+        state: &Replicated<State>,
         step: Option<Switch>,
         options: WriteOptions,
         deadline: &Deadline<E>,
     ) -> Outcome {
         let (node, turn, mut after) = (self.node(), mode(state)?.succession.turn, None);
-        match &step.map(|step| Command::Switch { turn, step }) {
+        match step.map(|step| Command::Switch { turn, step }) {
             None => {}
-            Some(change) if options.validate_only => {
-                self.audit_check(change);
-                _ = state.preview_command(state.last_change(), change)?;
-            }
+            Some(change) if options.validate_only => drop(self.dry_run(state, &change.into())?),
             Some(change) => {
-                self.propose(change, options.idempotency, deadline).await?;
+                self.propose(change.into(), options.idempotency, deadline).await?;
                 let view = node.read(Consistency::Linearizable, deadline.left()).await;
                 after = Some(view.map_err(|_| ProposeError::Unknown)?);
             }

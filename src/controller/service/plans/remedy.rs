@@ -18,18 +18,18 @@ pub(super) enum Remedy {
 
 impl Remedy {
     fn of(state: &State, lost: &BTreeSet<BrokerId>, it: &PartitionRecord) -> Self {
-        let eligible = state.eligible_leaders(&it.topic, it.partition_id).unwrap_or_default();
         let vacancy = state.vacancy(&it.topic, it.partition_id);
         let (mut running, claimants) = vacancy
             .map(|it| (it.candidates, [it.claimants, it.missed].concat()))
             .unwrap_or_default();
         running.retain(|id| !lost.contains(id));
         // The new replica of a move may be empty.
-        running.sort_by_key(|id| (it.adding.contains(id), eligible.last_known != Some(*id)));
+        running.sort_by_key(|id| (it.adding.contains(id), it.last_known_leader != Some(*id)));
         let absent = claimants.iter().filter(|id| !running.contains(id));
         // After a restore, the lists may be older than the log of a broker that has not returned.
         let awaited = it.replicas.iter().filter(|id| state.is_awaited(**id));
-        let mut better = it.isr.iter().chain(&eligible.replicas).chain(absent).chain(awaited);
+        let mut better =
+            it.isr.iter().chain(&it.eligible_leader_replicas).chain(absent).chain(awaited);
         if let Some(id) = better.find(|id| !lost.contains(id)) {
             return Self::Await(*id);
         }

@@ -93,7 +93,7 @@ impl<E: Env> Service<E> {
             Command::Repair(choices.map(|it| it.revival).collect())
         };
         drop(view);
-        self.write_for_kafka(&change, WriteOptions::new(None, validate_only)).await?;
+        self.write(change, WriteOptions::new(None, validate_only)).await?;
         // The command skips the partitions that have changed. A failed read must not deny the change.
         if !validate_only && let Ok(view) = self.read(Consistency::Linearizable).await {
             chosen.retain(|(ChosenLeader { revival, .. }, _)| {

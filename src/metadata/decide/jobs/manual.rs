@@ -8,13 +8,13 @@
 
 use super::conflict;
 use crate::decide::elections::Unclean;
-use crate::decide::{Decider, Decision, decide_plain};
-use crate::{BrokerId, Change, PartitionKey, ReassignPartition, Rejection};
+use crate::decide::{Decider, Decision};
+use crate::{BrokerId, PartitionKey, ReassignPartition, Rejection};
 
 impl Decider<'_> {
     pub(super) fn force_move(&self, change: &ReassignPartition) -> Result<Decision, Rejection> {
-        let Self { state, now } = *self;
-        let decision = decide_plain(state, now, &Change::ReassignPartition(change.clone()))?;
+        let state = self.state;
+        let decision = self.reassign_partition(change)?;
         let (key, mut jobs) = ((change.topic, change.partition_id), state.jobs().clone());
         let origin = state.origin_of(&key);
         for broker in change.replicas.iter().flatten() {

@@ -19,7 +19,7 @@ use super::{Decider, Decision};
 use crate::limits::{ENDED_JOBS_MAX, HISTORY_WINDOW, OPEN_JOBS_MAX, REPLICAS_MAX};
 use crate::state::{Entry, Jobs, State};
 use crate::{
-    BrokerId, JobAction, JobChange, JobGoal, JobOutlook, JobPace, JobState, PartitionId,
+    BrokerId, Command, JobAction, JobChange, JobGoal, JobOutlook, JobPace, JobState, PartitionId,
     PartitionKey, Rejection, RejectionCode, ScopedGoal, StoredJob, TopicName,
 };
 
@@ -44,7 +44,7 @@ struct Draft<'a> {
 impl State {
     /// The jobs after `change`. Changes nothing.
     pub fn preview_jobs(&self, now: Timestamp, change: &JobChange) -> Result<Jobs, Rejection> {
-        Decider { state: self, now }.check_phase_of_job(change)?;
+        Decider { state: self, now }.check_phase(&Command::Job(change.clone()))?;
         Decider { state: self, now }.draft(change).map(|(jobs, _)| jobs)
     }
 

@@ -9,7 +9,7 @@ use crate::decide::Decider;
 use crate::migrate::rules::Rule;
 use crate::state::State;
 use crate::{
-    BrokerRef, BrokerStatus, Change, ConfigRecord, ConfigResource, CreatePartition, LeaderChoice,
+    BrokerRef, BrokerStatus, Command, ConfigRecord, ConfigResource, CreatePartition, LeaderChoice,
     METADATA_VERSION, PartitionId, Rejection, RejectionCode, TopicRecord, UpdateBroker, level,
 };
 
@@ -108,21 +108,21 @@ impl State {
 
 impl Decider<'_> {
     /// Refuses a change that did not come through Kafka's protocol, if it would do harm.
-    pub(in crate::decide) fn check_harmless(&self, change: &Change) -> Result<(), Rejection> {
+    pub(in crate::decide) fn check_harmless(&self, change: &Command) -> Result<(), Rejection> {
         let harm = match change {
-            Change::RegisterBroker(_) | Change::AlterPartition(_) => Some(ONLY_BROKERS),
-            Change::UnregisterBroker(change) => self.harm_of_closing(&change.broker),
-            Change::UpdateBroker(UpdateBroker { broker, status, .. }) => match status {
+            Command::RegisterBroker(_) | Command::AlterPartition(_) => Some(ONLY_BROKERS),
+            Command::UnregisterBroker(change) => self.harm_of_closing(&change.broker),
+            Command::UpdateBroker(UpdateBroker { broker, status, .. }) => match status {
                 Some(BrokerStatus::Closed) => self.harm_of_closing(broker),
                 _ => Some("a broker reports its own address and status; change or stop the broker"),
             },
-            Change::CreateTopic(topic) if topic.name.as_str() == METADATA_TOPIC => {
+            Command::CreateTopic(topic) if topic.name.as_str() == METADATA_TOPIC => {
                 Some("this name is reserved for the metadata itself")
             }
-            Change::CreateTopic(topic) if topic.layout.is_none() => {
+            Command::CreateTopic(topic) if topic.layout.is_none() => {
                 Some("a topic needs partitions; send `partitions` or `assignments`")
             }
-            Change::CreatePartition(partition) => self.harm_of_partition(partition),
+            Command::CreatePartition(partition) => self.harm_of_partition(partition),
             _ => None,
         };
         harm.map_or(Ok(()), |harm| {

@@ -75,7 +75,7 @@ impl Decider<'_> {
         only_if_unused: bool,
     ) -> Result<Decision, Rejection> {
         if self.state.kafka.is_some() {
-            return Ok(Decision::default());
+            return Ok(Decision::unchanged(kraft_version(self.now)));
         }
         if only_if_unused && !self.state.is_unused() {
             return Err(off("the cluster has had brokers or topics; run `yakt kafka enable`"));

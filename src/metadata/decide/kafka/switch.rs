@@ -9,8 +9,9 @@ use crate::decide::{Decider, Decision};
 use crate::migrate::rules::Rule;
 use crate::state::{Entry, Row, Slot, State, Tail, kraft_version};
 use crate::{
-    BrokerId, Change, Claim, Command, Election, FeatureLevelRecord, Finding, JobChange, KafkaVoter,
-    METADATA_VERSION, Parcel, Phase, RecordOffset, Rejection, RejectionCode, Switch, level, named,
+    BrokerId, Claim, Command, ElectLeaders, Election, FeatureLevelRecord, Finding, JobChange,
+    KafkaVoter, METADATA_VERSION, Parcel, Phase, RecordOffset, Rejection, RejectionCode, Switch,
+    level, named,
 };
 
 /// The states of an unfinished migration from `ZooKeeper`.
@@ -107,8 +108,6 @@ impl Decider<'_> {
     /// Refuses a command that would take an offset which belongs to Kafka's controllers.
     pub(in crate::decide) fn check_phase(&self, command: &Command) -> Result<(), Rejection> {
         match command {
-            Command::Plain(change) | Command::Trusted(change) => self.check_phase_of_change(change),
-            Command::Job(change) => self.check_phase_of_job(change),
             // Any other node is admitted, because it may have to complete the switch.
             Command::Announce(new) if self.state.seal_uses(self.now, new.id) => {
                 self.state.check_control()
@@ -118,7 +117,10 @@ impl Decider<'_> {
             {
                 self.state.check_arrivals()
             }
-            Command::UpdateFeatures(_)
+            Command::ElectLeaders(ElectLeaders { election: Election::Unclean, .. })
+            | Command::Job(JobChange::Start { .. })
+            | Command::UpdateFeature(_)
+            | Command::UpdateFeatures(_)
             | Command::TurnOnEligible
             | Command::Repair(_)
             | Command::InstallLeaders(_) => self.state.check_arrivals(),
@@ -133,29 +135,6 @@ impl Decider<'_> {
             | Command::Switch { .. }
             | Command::Announce(_)
             | Command::Retire(_) => Ok(()),
-            _ => self.state.check_control(),
-        }
-    }
-
-    pub(in crate::decide) fn check_phase_of_change(
-        &self,
-        change: &Change,
-    ) -> Result<(), Rejection> {
-        match change {
-            Change::ElectLeaders(it) if it.election == Election::Unclean => {
-                self.state.check_arrivals()
-            }
-            Change::UpdateFeature(_) => self.state.check_arrivals(),
-            _ => self.state.check_control(),
-        }
-    }
-
-    pub(in crate::decide) fn check_phase_of_job(
-        &self,
-        change: &JobChange,
-    ) -> Result<(), Rejection> {
-        match change {
-            JobChange::Start { .. } => self.state.check_arrivals(),
             _ => self.state.check_control(),
         }
     }

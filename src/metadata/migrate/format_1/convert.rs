@@ -17,7 +17,7 @@ use super::State;
 use super::layout::{self, Broker, Code, Partition, Producer, Remembered};
 use crate::{
     Epoch, LeaderEpoch, PartitionEpoch, PartitionRecord, ProducerId, ProducerIdsRecord, Record,
-    RecordOffset, RegisterBrokerRecord, RejectionCode, Stamped, Uuid,
+    RecordOffset, RegisterBrokerRecord, RejectionCode, Reply, Stamped, Uuid,
 };
 
 /// An empty list, or an absent value. postcard writes both as one zero.
@@ -33,7 +33,7 @@ pub(super) fn convert(state: &State) -> Converted {
     let epochs = BrokerEpochs(brokers.iter().map(|(_, broker)| broker.uuid).zip(offsets).collect());
     let output = |Remembered { stamp, key, outcome }: &Remembered| {
         let outcome = match outcome {
-            Ok(record) => Ok(epochs.record(record.clone()?)),
+            Ok(record) => Ok(Reply::Record(epochs.record(record.clone()?))),
             Err((code, message)) => Err((code_of(*code)?, message)),
         };
         Some((*stamp, key.clone(), encode_versioned(&outcome).into()))
@@ -94,6 +94,7 @@ impl BrokerEpochs {
             listeners: Vec::new(),
             log_dirs: Vec::new(),
             features: BTreeMap::new(),
+            cordoned_log_dirs: Vec::new(),
         }
     }
 
@@ -121,6 +122,9 @@ fn partition(record: layout::PartitionRecord) -> PartitionRecord {
         partition_epoch: partition_epoch(record.epoch),
         leader_epoch: LeaderEpoch::ZERO,
         recovering: false,
+        eligible_leader_replicas: Vec::new(),
+        last_known_leader: None,
+        below_min_isr: false,
     }
 }
 

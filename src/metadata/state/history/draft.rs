@@ -14,7 +14,7 @@ use super::topics::Topics;
 use super::{Action, Counts, Event, Field, Head, Kind, Lane, fields_in};
 use crate::migrate::rules::Rule;
 use crate::state::jobs::Jobs;
-use crate::{Change, Command, JobChange, RecordOffset, State};
+use crate::{Command, JobChange, RecordOffset, State, Submission};
 
 /// Largest number of fields in an event.
 const FIELDS_MAX: usize = 32;
@@ -121,15 +121,15 @@ impl State {
         self.rules.has(Rule::History)
     }
 
-    /// Begins the event of `command`, before that changes anything.
-    pub(crate) fn open_event(&mut self, command: &Command, author: Option<Author<&str>>) {
-        if let Command::Plain(change) | Command::Trusted(change) = command {
-            return self.open_change_event(change, author);
-        }
+    /// Begins the event of a command, before that changes anything.
+    pub(crate) fn open_event(&mut self, Submission { command, author, .. }: &Submission) {
+        let author = author.as_ref().map(Author::borrowed);
         let Some(mut draft) = self.subject(command).and_then(|it| self.draft_of(it, author)) else {
             return;
         };
         match command {
+            Command::ElectLeaders(_) if author.is_none() => draft.lane = Lane::Routine,
+            Command::CreatePartitions(it) => draft.total = Some(it.count),
             Command::Job(JobChange::CancelMove { reason, .. }) => {
                 draft.add("reason", None, Some(reason));
             }
@@ -146,21 +146,6 @@ impl State {
                 draft.compare("rule", Some(self.election_rule().as_str()), Some(rule.as_str()));
             }
             Command::DismissBroker(_) => draft.offset = None,
-            _ => {}
-        }
-        self.draft = Some(draft);
-    }
-
-    /// Like [`open_event`](Self::open_event), for a bare change.
-    pub(crate) fn open_change_event(&mut self, change: &Change, author: Option<Author<&str>>) {
-        let is_by_leader = author.is_none();
-        let Some(mut draft) = self.change_subject(change).and_then(|it| self.draft_of(it, author))
-        else {
-            return;
-        };
-        match change {
-            Change::ElectLeaders(_) if is_by_leader => draft.lane = Lane::Routine,
-            Change::CreatePartitions(it) => draft.total = Some(it.count),
             _ => {}
         }
         self.draft = Some(draft);

@@ -9,7 +9,7 @@ use super::{Action, Kind, Lane};
 use crate::security::acl;
 use crate::value::ELR_VERSION;
 use crate::{
-    Acl, BrokerId, BrokerRef, Change, ClientResource, Command, ConfigResource, DivergentFetch,
+    Acl, BrokerId, BrokerRef, ClientResource, Command, ConfigResource, DivergentFetch,
     ElectionCause, Finding, HealChange, JobChange, JobGoal, KafkaResource, QuotaEntity,
     ReassignPartition, State, Switch, TokenPeriod, Uuid,
 };
@@ -110,18 +110,50 @@ const fn action_of(step: &Switch) -> Option<Action> {
 
 impl State {
     /// `None` for the leader's bookkeeping. An object that this state lacks is named by its id.
+    #[expect(clippy::too_many_lines, reason = "one arm for each command")]
     pub fn subject<'a>(&'a self, command: &'a Command) -> Option<Subject<'a>> {
         use Action as A;
         use Lane::{Brokers, Layout, Removals, Routine, Settings};
 
         let (topic, broker) = (|it| self.topic_object(it), |id| numbered(Kind::Broker, id));
         let (action, lane, object) = match command {
-            Command::Plain(change) | Command::Trusted(change) => {
-                return self.change_subject(change);
+            Command::CreateTopic(it) => {
+                (A::CreateTopic, Layout, (Kind::Topic, it.name.as_str().into()))
             }
-            Command::ReassignEqually(it) => (A::ReassignPartition, Layout, topic(it.topic)),
-            Command::Register { broker: it, .. } => {
+            // The service sends this for a name that it cannot find. It deletes nothing.
+            Command::DeleteTopic(it) if it.topic.is_nil() && self.topic(&it.topic).is_none() => {
+                return None;
+            }
+            Command::DeleteTopic(it) => (A::DeleteTopic, Removals, topic(it.topic)),
+            Command::CreatePartitions(it) => (A::CreatePartitions, Layout, topic(it.topic)),
+            Command::CreatePartition(it) => (A::CreatePartitions, Layout, topic(it.topic)),
+            Command::ReassignPartition(it) | Command::ReassignEqually(it) => {
+                (A::ReassignPartition, Layout, topic(it.topic))
+            }
+            Command::ElectLeaders(it) => {
+                let topics = it.partitions.iter().map(|it| topic(it.0));
+                (A::ElectLeaders, Layout, common(topics, Kind::Cluster))
+            }
+            Command::AlterPartition(it) => (A::AlterPartition, Routine, topic(it.topic)),
+            Command::RegisterBroker(it) | Command::Register { broker: it, .. } => {
                 (A::RegisterBroker, Brokers, broker(it.broker_id))
+            }
+            Command::UpdateBroker(it) => (A::UpdateBroker, Brokers, self.broker_object(&it.broker)),
+            Command::UnregisterBroker(it) => {
+                (A::UnregisterBroker, Removals, self.broker_object(&it.broker))
+            }
+            Command::FenceBroker(it) => (A::FenceBroker, Brokers, broker(it.broker_id)),
+            Command::UnfenceBroker(it) => (A::UnfenceBroker, Brokers, broker(it.broker_id)),
+            Command::BeginShutdown(it) => (A::ShutDownBroker, Brokers, broker(it.broker_id)),
+            Command::RegisterProducer(it) => {
+                (A::AllocateProducerIds, Routine, self.broker_object(&it.broker))
+            }
+            Command::AllocateProducerIds(it) => {
+                (A::AllocateProducerIds, Routine, broker(it.broker.broker_id))
+            }
+            Command::AlterConfigs(it) => (A::AlterConfigs, Settings, of_configs(&it.resource)),
+            Command::UpdateFeature(it) => {
+                (A::UpdateFeatures, Settings, (Kind::Feature, it.name.as_str().into()))
             }
             Command::Repair(all) => (
                 A::RepairPartitions,
@@ -153,7 +185,8 @@ impl State {
             Command::AssignDirectories { broker: it, .. } => {
                 (A::AssignDirectories, Routine, broker(it.broker_id))
             }
-            Command::AlterConfigs { resource, .. } | Command::ForwardConfigs { resource, .. } => {
+            Command::AlterKafkaConfigs { resource, .. }
+            | Command::ForwardConfigs { resource, .. } => {
                 (A::AlterConfigs, Settings, of_any_configs(resource))
             }
             Command::UpdateFeatures(all) => {
@@ -181,7 +214,7 @@ impl State {
             Command::UnregisterController(id) => {
                 (A::UnregisterController, Removals, numbered(Kind::Controller, id))
             }
-            Command::Enable { .. } | Command::Found { .. } => (A::EnableKafka, Removals, CLUSTER),
+            Command::Found { .. } => (A::EnableKafka, Removals, CLUSTER),
             Command::Switch { step, .. } => (action_of(step)?, Removals, CLUSTER),
             Command::Job(change) => self.job_subject(change),
             Command::AlterGuardRails(_) => (A::AlterGuardRails, Settings, CLUSTER),
@@ -202,51 +235,6 @@ impl State {
             | Command::NoteSettings(_)
             | Command::NoteSilences(_)
             | Command::NoteUnreached(_) => return None,
-        };
-        Some(Subject { action, lane, object })
-    }
-
-    /// Like [`subject`](Self::subject), for a bare change.
-    pub(super) fn change_subject<'a>(&'a self, change: &'a Change) -> Option<Subject<'a>> {
-        use Action as A;
-        use Lane::{Brokers, Layout, Removals, Routine, Settings};
-
-        let (topic, broker) = (|it| self.topic_object(it), |id| numbered(Kind::Broker, id));
-        let (action, lane, object) = match change {
-            Change::CreateTopic(it) => {
-                (A::CreateTopic, Layout, (Kind::Topic, it.name.as_str().into()))
-            }
-            // The service sends this for a name that it cannot find. It deletes nothing.
-            Change::DeleteTopic(it) if it.topic.is_nil() && self.topic(&it.topic).is_none() => {
-                return None;
-            }
-            Change::DeleteTopic(it) => (A::DeleteTopic, Removals, topic(it.topic)),
-            Change::CreatePartitions(it) => (A::CreatePartitions, Layout, topic(it.topic)),
-            Change::CreatePartition(it) => (A::CreatePartitions, Layout, topic(it.topic)),
-            Change::ReassignPartition(it) => (A::ReassignPartition, Layout, topic(it.topic)),
-            Change::ElectLeaders(it) => {
-                let topics = it.partitions.iter().map(|it| topic(it.0));
-                (A::ElectLeaders, Layout, common(topics, Kind::Cluster))
-            }
-            Change::AlterPartition(it) => (A::AlterPartition, Routine, topic(it.topic)),
-            Change::RegisterBroker(it) => (A::RegisterBroker, Brokers, broker(it.broker_id)),
-            Change::UpdateBroker(it) => (A::UpdateBroker, Brokers, self.broker_object(&it.broker)),
-            Change::UnregisterBroker(it) => {
-                (A::UnregisterBroker, Removals, self.broker_object(&it.broker))
-            }
-            Change::FenceBroker(it) => (A::FenceBroker, Brokers, broker(it.broker_id)),
-            Change::UnfenceBroker(it) => (A::UnfenceBroker, Brokers, broker(it.broker_id)),
-            Change::BeginShutdown(it) => (A::ShutDownBroker, Brokers, broker(it.broker_id)),
-            Change::RegisterProducer(it) => {
-                (A::AllocateProducerIds, Routine, self.broker_object(&it.broker))
-            }
-            Change::AllocateProducerIds(it) => {
-                (A::AllocateProducerIds, Routine, broker(it.broker.broker_id))
-            }
-            Change::AlterConfigs(it) => (A::AlterConfigs, Settings, of_configs(&it.resource)),
-            Change::UpdateFeature(it) => {
-                (A::UpdateFeatures, Settings, (Kind::Feature, it.name.as_str().into()))
-            }
         };
         Some(Subject { action, lane, object })
     }

@@ -36,6 +36,7 @@ fn stand_in(broker_id: BrokerId) -> RegisterBrokerRecord {
         listeners: Vec::new(),
         log_dirs: Vec::new(),
         features: [].into(),
+        cordoned_log_dirs: Vec::new(),
     }
 }
 

@@ -197,7 +197,7 @@ impl Row {
         }
     }
 
-    /// The released record of this partition.
+    /// The record of this partition, as polls, watches and replies have it.
     pub(crate) fn to_record(&self, topic: Uuid, leader: Option<Uuid>) -> Stamped<PartitionRecord> {
         let Replicas { all: replicas, isr, removing, adding, recovering, .. } =
             self.lists().to_replicas();
@@ -213,6 +213,9 @@ impl Row {
             partition_epoch,
             leader_epoch,
             recovering,
+            eligible_leader_replicas: Vec::new(),
+            last_known_leader: None,
+            below_min_isr: false,
         };
         Stamped { timestamp: self.stamp, fields }
     }
@@ -392,26 +395,27 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn a_row_returns_the_replicas_of_its_record(replicas in replicas()) {
-            let Replicas { all, isr, removing, adding, leader, recovering, .. } = replicas.clone();
-            let fields = PartitionRecord {
-                partition_id: PartitionId::MAX,
-                topic: Uuid::nil(),
-                replicas: all,
-                isr,
-                removing,
-                adding,
-                leader: None,
-                partition_epoch: PartitionEpoch::MAX,
-                leader_epoch: LeaderEpoch::ZERO,
-                recovering,
-            };
-            let record = Stamped { timestamp: Timestamp::from_micros(7), fields };
-            let row = Row::of(Topics::FIRST, leader, &record);
-            prop_assert_eq!(row.lists().to_replicas(), replicas);
-            prop_assert_eq!(row.partition_id(), PartitionId::MAX);
-            prop_assert_eq!(row.partition_epoch(), PartitionEpoch::MAX);
+            #[test]
+            fn a_row_returns_the_replicas_of_its_record(replicas in replicas()) {
+                let Replicas { all, isr, removing, adding, leader, recovering, .. } = replicas.clone();
+                let fields = PartitionRecord {
+                    partition_id: PartitionId::MAX,
+                    topic: Uuid::nil(),
+                    replicas: all,
+                    isr,
+                    removing,
+                    adding,
+                    leader: None,
+                    partition_epoch: PartitionEpoch::MAX,
+                    leader_epoch: LeaderEpoch::ZERO,
+                    recovering,
+    eligible_leader_replicas: Vec::new(), last_known_leader: None, below_min_isr: false,
+    };
+                let record = Stamped { timestamp: Timestamp::from_micros(7), fields };
+                let row = Row::of(Topics::FIRST, leader, &record);
+                prop_assert_eq!(row.lists().to_replicas(), replicas);
+                prop_assert_eq!(row.partition_id(), PartitionId::MAX);
+                prop_assert_eq!(row.partition_epoch(), PartitionEpoch::MAX);
+            }
         }
-    }
 }

@@ -6,9 +6,8 @@ use yakt::machine::Timestamp;
 use yakt::metadata::{BrokerId, ConfigResource, JobAction, JobScope};
 use yakt_controller::kafka::inspect::Proposed;
 use yakt_metadata::{
-    AlterConfigs, AlterPartition, Change, Command as KafkaChange, ConfigChange, ConfigOperation,
-    HealChange, HealSettings, IsrMember, JobChange, JobGoal, JobMove, JobOutlook, JobPace,
-    ScopedGoal,
+    AlterConfigs, AlterPartition, Command, ConfigChange, ConfigOperation, HealChange, HealSettings,
+    IsrMember, JobChange, JobGoal, JobMove, JobOutlook, JobPace, ScopedGoal,
 };
 use yakt_sim_model::jobs::{LISTS, RATES};
 
@@ -36,7 +35,7 @@ impl Draw<'_> {
         let scope = self.pick(&[JobScope::DownBroker, JobScope::FullDisk, JobScope::Racks]);
         let named =
             || if scope == JobScope::Racks { BTreeSet::new() } else { BTreeSet::clone(&brokers) };
-        Some(Proposed::Kafka(KafkaChange::Job(match kind {
+        Some(Proposed::Plain(Command::Job(match kind {
             "healing" => JobChange::Heal(HealChange::Alter(HealSettings {
                 is_on: self.pick(&[None, Some(true), Some(true), Some(true), Some(false)]),
                 throttle: pace.throttle,
@@ -103,7 +102,7 @@ impl Draw<'_> {
         let (topic, id, leader, leader_epoch, epoch, replicas) = self.model.nth_partition(place)?;
         let sender = session(self.model, leader, false);
         let isr = replicas.into_iter().filter(|id| *id == leader || !self.one_in(3));
-        let change = Change::AlterPartition(AlterPartition {
+        let change = Command::AlterPartition(AlterPartition {
             topic,
             partition_id: of(id),
             leader: sender.broker_id,
@@ -114,7 +113,7 @@ impl Draw<'_> {
             recovering: false,
         });
         Some(match self.model.kafka {
-            Some(_) => Proposed::Kafka(KafkaChange::Trusted(change)),
+            Some(_) => Proposed::Trusted(change),
             None => Proposed::Plain(change),
         })
     }
@@ -133,6 +132,6 @@ impl Draw<'_> {
             (topic, self.pick(&LISTS), edit(of(self.pick(&["0:0", "0:1", "1:2,0:2", "*"]))))
         };
         let changes = vec![ConfigChange { name: of(name), operation }];
-        Some(Proposed::Plain(Change::AlterConfigs(AlterConfigs { resource, changes })))
+        Some(Proposed::Plain(Command::AlterConfigs(AlterConfigs { resource, changes })))
     }
 }

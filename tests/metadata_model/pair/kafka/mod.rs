@@ -2,23 +2,23 @@
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use yakt::machine::Timestamp;
+use yakt::machine::{Proposal, Timestamp};
 use yakt::metadata::{
     BrokerRef, ConfigResource, ElectionRule, FeatureRange, Incarnation, ScramMechanism, Uuid,
 };
 use yakt_controller::kafka::inspect::Proposed;
 use yakt_controller::kafka::protocol::records::{LogRecord, PartitionRecord, RegisterBrokerRecord};
 use yakt_metadata::{
-    AllocateProducerIds, AlterConfigs, AlterPartition, BrokerFile, Change, ChosenLeader,
-    ChosenLeaders, ClientResource, Command as KafkaChange, ConfigChange, ConfigOperation,
-    CreateTopic, DeleteTopic, ElectLeaders, Election, ElectionCause, Finding, IsrMember,
-    KafkaResource, Layout, ReassignPartition, RegisterBroker, ReplicaDirectory, Revival, Session,
-    TokenPeriod, UnregisterBroker, UpdateFeature,
+    AllocateProducerIds, AlterConfigs, AlterPartition, BrokerFile, ChosenLeader, ChosenLeaders,
+    ClientResource, Command, ConfigChange, ConfigOperation, CreateTopic, DeleteTopic, ElectLeaders,
+    Election, ElectionCause, Finding, IsrMember, KafkaResource, Layout, ReassignPartition,
+    RegisterBroker, ReplicaDirectory, Revival, Session, State, Submission, TokenPeriod,
+    UnregisterBroker, UpdateFeature,
 };
 use yakt_sim_model::kafka::known_configs::{
     OF_BROKERS, OF_GROUPS, OF_SUBSCRIPTIONS, OF_TOPICS, Sample,
 };
-use yakt_sim_model::{Command, Model};
+use yakt_sim_model::{Input, Model};
 
 use super::plan::session;
 
@@ -47,7 +47,7 @@ struct Draw<'a> {
     partitions: Vec<PartitionRecord>,
 }
 
-pub(crate) fn command(kind: &str, number: u64, model: &Model) -> Command {
+pub(crate) fn command(kind: &str, number: u64, model: &Model) -> Input {
     let mut draw = Draw { number, model, brokers: vec![], partitions: vec![] };
     for record in model.snapshot() {
         match record {
@@ -68,10 +68,16 @@ pub(crate) fn command(kind: &str, number: u64, model: &Model) -> Command {
             let change = draw.of_cluster(kind).or_else(|| draw.of_broker(kind));
             let change =
                 change.or_else(|| draw.of_partition(kind)).or_else(|| draw.of_security(kind));
-            change.map_or(Proposed::Tick, Proposed::Kafka)
+            change.map_or(Proposed::Tick, through_kafka)
         }
     };
-    Command { clock: Timestamp::from_micros(model.now + 700_000), key: None, content }
+    Input { clock: Timestamp::from_micros(model.now + 700_000), key: None, content }
+}
+
+/// `command` as the log has it if it has come through Kafka's protocol.
+fn through_kafka(command: Command) -> Proposed {
+    let proposal = Proposal::new::<State>(Timestamp::ZERO, None, &Submission::trusted(command));
+    Proposed::of(&proposal).unwrap()
 }
 
 impl Draw<'_> {
@@ -130,36 +136,38 @@ impl Draw<'_> {
         UpdateFeature { name: of(name), level, allow_downgrade }
     }
 
-    fn of_cluster(&mut self, kind: &str) -> Option<KafkaChange> {
+    fn of_cluster(&mut self, kind: &str) -> Option<Command> {
         let (only_if_unused, node) = (self.one_in(2), self.pick(&[1, 1, 2]));
         Some(match kind {
             "found" => {
                 let level = self.pick(&[None, Some(21), Some(27), Some(30), Some(33), Some(33)]);
-                KafkaChange::Found { cluster_id: "any text".to_owned(), level, only_if_unused }
+                Command::Found { cluster_id: "any text".to_owned(), level, only_if_unused }
             }
-            "enable" => {
-                KafkaChange::Enable { cluster_id: of("dGhlLWZ1enplZC1rYWZrYQ"), only_if_unused }
-            }
-            "voter" if self.one_in(4) => KafkaChange::Retire(node),
+            "enable" => Command::Found {
+                cluster_id: of("dGhlLWZ1enplZC1rYWZrYQ"),
+                level: None,
+                only_if_unused,
+            },
+            "voter" if self.one_in(4) => Command::Retire(node),
             "voter" => {
                 let (id, port) =
                     (self.pick(&[3_000 + node, 3_000 + node, 3_001, 3]), self.pick(&["1", "2"]));
-                KafkaChange::Announce(of(
+                Command::Announce(of(
                     json!({ "node": node, "id": id, "listenerName": "C", "host": "h", "port": port }),
                 ))
             }
-            "idle" => self.pick(&[KafkaChange::Idle, KafkaChange::RaiseEpoch]),
-            "controller" if self.one_in(2) => KafkaChange::UnregisterController(of(100 + node)),
-            "controller" => KafkaChange::RegisterController(of(json!({
+            "idle" => self.pick(&[Command::Idle, Command::RaiseEpoch]),
+            "controller" if self.one_in(2) => Command::UnregisterController(of(100 + node)),
+            "controller" => Command::RegisterController(of(json!({
                 "id": 100 + node, "incarnation": self.fresh(), "listeners": [], "features": self.features(),
             }))),
-            "elr" if self.one_in(2) => KafkaChange::TurnOnEligible,
-            "elr" => KafkaChange::Trusted(Change::UpdateFeature(self.level(FEATURES[0]))),
+            "elr" if self.one_in(2) => Command::TurnOnEligible,
+            "elr" => Command::UpdateFeature(self.level(FEATURES[0])),
             "levels" => {
                 let mut names = self.some(&FEATURES, usize::from(only_if_unused));
                 names.push("metadata");
                 names.dedup();
-                KafkaChange::UpdateFeatures(names.iter().map(|name| self.level(name)).collect())
+                Command::UpdateFeatures(names.iter().map(|name| self.level(name)).collect())
             }
             _ => return None,
         })
@@ -178,10 +186,7 @@ impl Draw<'_> {
         session(self.model, id.cast_unsigned(), self.one_in(40))
     }
 
-    fn registration(
-        &mut self,
-        Incarnation { broker_id, broker_epoch }: Incarnation,
-    ) -> KafkaChange {
+    fn registration(&mut self, Incarnation { broker_id, broker_epoch }: Incarnation) -> Command {
         let known =
             self.brokers.iter().find(|it| it.broker_id.cast_unsigned() == broker_id.get()).cloned();
         let (count, same) = (self.pick(&[1, 2]), known.clone().filter(|_| !self.one_in(3)));
@@ -202,33 +207,33 @@ impl Draw<'_> {
             rack_id: of(self.pick(&["", "", "far"])),
             session: Some(session),
         };
-        KafkaChange::Register {
+        Command::Register {
             broker,
             previous_epoch: self.pick(&[None, Some(of(1)), Some(broker_epoch), Some(broker_epoch)]),
         }
     }
 
-    fn finding(&mut self, broker: Incarnation) -> KafkaChange {
+    fn finding(&mut self, broker: Incarnation) -> Command {
         let [min_isr, replication_factor, partitions] = [(); 3].map(|()| self.pick(&[1, 2]));
         let file = Some(BrokerFile { min_isr, replication_factor, partitions });
         let finding = match self.below(12) {
             0 => {
-                return KafkaChange::SetElectionRule(
+                return Command::SetElectionRule(
                     self.pick(&[ElectionRule::Safe, ElectionRule::Kafka]),
                 );
             }
-            1 => return KafkaChange::DismissBroker(broker.broker_id),
+            1 => return Command::DismissBroker(broker.broker_id),
             2 => Finding::Ahead,
             3 => Finding::Lagging(String::new()),
             4 => Finding::CaughtUp,
             5 => Finding::Called { file: None, obstacle: Some(String::new()) },
             _ => Finding::Called { file, obstacle: None },
         };
-        KafkaChange::NoteBroker(broker, finding)
+        Command::NoteBroker(broker, finding)
     }
 
     /// The nodes' own election for an offline partition.
-    fn installation(&mut self) -> Option<KafkaChange> {
+    fn installation(&mut self) -> Option<Command> {
         let offline: Vec<_> = self.partitions.iter().filter(|it| it.leader < 0).cloned().collect();
         let it = self.some(&offline, 1).pop()?;
         let revival = Revival {
@@ -238,30 +243,24 @@ impl Draw<'_> {
             leader: of(self.pick(&it.replicas)),
             replicas: None,
         };
-        Some(KafkaChange::InstallLeaders(ChosenLeaders {
+        Some(Command::InstallLeaders(ChosenLeaders {
             cause: ElectionCause::Automatic,
             asked: Timestamp::from_micros(self.model.now),
             choices: vec![ChosenLeader { revival, logs: vec![], is_proven: self.one_in(2) }],
         }))
     }
 
-    fn of_broker(&mut self, kind: &str) -> Option<KafkaChange> {
+    fn of_broker(&mut self, kind: &str) -> Option<Command> {
         let (broker, count) = (self.broker(kind), self.below(4));
         let id = broker.broker_id;
-        Some(KafkaChange::Trusted(match kind {
-            "register" => return Some(self.registration(broker)),
-            "finding" => return Some(self.finding(broker)),
+        Some(match kind {
+            "register" => self.registration(broker),
+            "finding" => self.finding(broker),
             "fail" => {
-                return Some(KafkaChange::FailDirectories {
-                    broker,
-                    directories: self.directories(id.get(), 1),
-                });
+                Command::FailDirectories { broker, directories: self.directories(id.get(), 1) }
             }
             "cordon" if self.model.has_level(30) => {
-                return Some(KafkaChange::Cordon {
-                    broker,
-                    directories: self.directories(id.get(), count),
-                });
+                Command::Cordon { broker, directories: self.directories(id.get(), count) }
             }
             "assign" => {
                 let choices =
@@ -272,20 +271,17 @@ impl Draw<'_> {
                     partition_id: of(it.index),
                     directory: self.pick(&choices),
                 });
-                return Some(KafkaChange::AssignDirectories {
-                    broker,
-                    replicas: replicas.collect(),
-                });
+                Command::AssignDirectories { broker, replicas: replicas.collect() }
             }
-            "unfence" => Change::UnfenceBroker(broker),
-            "fence" => Change::FenceBroker(broker),
-            "shut down" => Change::BeginShutdown(broker),
+            "unfence" => Command::UnfenceBroker(broker),
+            "fence" => Command::FenceBroker(broker),
+            "shut down" => Command::BeginShutdown(broker),
             "unregister" => {
-                Change::UnregisterBroker(UnregisterBroker { broker: id.into(), epoch: None })
+                Command::UnregisterBroker(UnregisterBroker { broker: id.into(), epoch: None })
             }
-            "block" => Change::AllocateProducerIds(AllocateProducerIds { broker }),
+            "block" => Command::AllocateProducerIds(AllocateProducerIds { broker }),
             _ => return None,
-        }))
+        })
     }
 
     fn creation(&mut self) -> CreateTopic {
@@ -310,16 +306,16 @@ impl Draw<'_> {
         }
     }
 
-    fn of_partition(&mut self, kind: &str) -> Option<KafkaChange> {
+    fn of_partition(&mut self, kind: &str) -> Option<Command> {
         let it = self.some(&self.partitions.clone(), 1).pop().unwrap_or_default();
         let (topic, partition_id) = (it.topic, of(it.index));
-        Some(KafkaChange::Trusted(match kind {
+        Some(match kind {
             "install" => return self.installation(),
-            "create" => Change::CreateTopic(self.creation()),
-            "delete" if self.one_in(3) => Change::DeleteTopic(DeleteTopic { topic }),
+            "create" => Command::CreateTopic(self.creation()),
+            "delete" if self.one_in(3) => Command::DeleteTopic(DeleteTopic { topic }),
             "elect" => {
                 let election = self.pick(&[Election::Preferred, Election::Unclean]);
-                Change::ElectLeaders(ElectLeaders {
+                Command::ElectLeaders(ElectLeaders {
                     partitions: vec![(topic, partition_id)],
                     election,
                 })
@@ -332,14 +328,14 @@ impl Draw<'_> {
                     replicas: (!cancels).then(|| self.replicas()),
                 };
                 if self.one_in(4) {
-                    return Some(KafkaChange::ReassignEqually(change));
+                    return Some(Command::ReassignEqually(change));
                 }
-                Change::ReassignPartition(change)
+                Command::ReassignPartition(change)
             }
             "isr" => {
                 let sender = session(self.model, it.leader.try_into().ok()?, false);
                 let isr = it.replicas.iter().filter(|id| **id == it.leader || !self.one_in(3));
-                Change::AlterPartition(AlterPartition {
+                Command::AlterPartition(AlterPartition {
                     topic,
                     partition_id,
                     leader: sender.broker_id,
@@ -351,7 +347,7 @@ impl Draw<'_> {
                 })
             }
             _ => return None,
-        }))
+        })
     }
 
     fn configs(&mut self, kind: &str) -> Proposed {
@@ -383,18 +379,18 @@ impl Draw<'_> {
         match (self.below(3), resource) {
             _ if self.model.kafka.is_none() => Proposed::Tick,
             (0, KafkaResource::Cluster(resource)) => {
-                Proposed::Plain(Change::AlterConfigs(AlterConfigs { resource, changes }))
+                Proposed::Plain(Command::AlterConfigs(AlterConfigs { resource, changes }))
             }
             (1, resource) => {
-                Proposed::Kafka(KafkaChange::AlterConfigs { resource, changes, is_whole })
+                Proposed::Plain(Command::AlterKafkaConfigs { resource, changes, is_whole })
             }
             (_, resource) => {
-                Proposed::Kafka(KafkaChange::ForwardConfigs { resource, changes, is_whole })
+                Proposed::Plain(Command::ForwardConfigs { resource, changes, is_whole })
             }
         }
     }
 
-    fn of_security(&mut self, kind: &str) -> Option<KafkaChange> {
+    fn of_security(&mut self, kind: &str) -> Option<Command> {
         let (name, exist, now_ms) =
             (self.pick(&["a", "b"]).to_owned(), !self.one_in(3), self.pick(&[0, 5, 6, 9]));
         Some(match (kind, self.below(4)) {
@@ -405,23 +401,23 @@ impl Draw<'_> {
                         "principal": "User:a", "host": "*", "operation": 2, "allows": self.one_in(2),
                     }))
                 });
-                KafkaChange::AlterAcls { acls: acls.collect(), exist }
+                Command::AlterAcls { acls: acls.collect(), exist }
             }
             ("user", count) => {
                 let changes = self.some(&ScramMechanism::ALL, count).into_iter();
                 let changes = changes
                     .map(|it| (it, exist.then(|| it.derive(b"password", vec![1; count], 1))));
-                KafkaChange::AlterScram { user: name, changes: changes.collect() }
+                Command::AlterScram { user: name, changes: changes.collect() }
             }
-            ("quota", value) => KafkaChange::AlterQuotas {
+            ("quota", value) => Command::AlterQuotas {
                 entity: vec![("user".to_owned(), self.one_in(2).then_some(name))],
                 changes: vec![("producer_byte_rate".to_owned(), exist.then_some(value as u64))],
             },
-            ("token", 0) => KafkaChange::CreateToken(of(json!({
+            ("token", 0) => Command::CreateToken(of(json!({
                 "id": name, "owner": "owner", "requester": "requester", "renewers": ["renewer"],
                 "issuedMs": 0, "expiresMs": 5, "expiresMaxMs": 8,
             }))),
-            ("token", 1) => KafkaChange::SweepTokens { now_ms },
+            ("token", 1) => Command::SweepTokens { now_ms },
             ("token", _) => {
                 let change = self.pick(&[
                     TokenPeriod::Renew(6),
@@ -429,7 +425,7 @@ impl Draw<'_> {
                     TokenPeriod::Expire(0),
                 ]);
                 let caller = self.pick(&["owner", "requester", "renewer"]).to_owned();
-                KafkaChange::AlterToken { id: name, caller, now_ms, change }
+                Command::AlterToken { id: name, caller, now_ms, change }
             }
             _ => return None,
         })

@@ -215,6 +215,6 @@ impl<E: Env> Front<E> {
         }
         drop(view);
         let change = Command::NoteSettings(fallbacks);
-        matches!(node.propose_extension_in(term, &change, REQUEST_DEADLINE).await, Ok(Ok(_)))
+        matches!(node.propose_in(term, &change.into(), REQUEST_DEADLINE).await, Ok(Ok(_)))
     }
 }

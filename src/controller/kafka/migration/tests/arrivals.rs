@@ -1,6 +1,6 @@
 //! The brokers and the voters for which a takeover waits.
 
-use yakt_metadata::{BrokerId, Change, Incarnation, SealProof};
+use yakt_metadata::{BrokerId, Command, Incarnation, SealProof};
 
 use super::*;
 
@@ -18,7 +18,7 @@ fn without_its_leader() -> Shadow {
     shadow.lead();
     shadow.step(Switch::Arrive(id(1))).unwrap();
     let broker = Incarnation { broker_id: id(1), broker_epoch: 1_u64.try_into().unwrap() };
-    shadow.run(&Command::Trusted(Change::FenceBroker(broker))).unwrap();
+    shadow.submit(&Submission::trusted(Command::FenceBroker(broker))).unwrap();
     assert_eq!((shadow.partition().leader, shadow.partition().isr), (-1, vec![2, 3]));
     shadow
 }

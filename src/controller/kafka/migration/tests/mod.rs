@@ -2,10 +2,11 @@
 
 use bytes::Bytes;
 use yakt_base::codec::{Parts, encode_versioned};
-use yakt_base::machine::{Extension, Machine, Progress, Snapshot, Timestamp};
+use yakt_base::machine::{Machine, Snapshot, Timestamp};
 use yakt_cluster::env::TokioEnv;
 use yakt_metadata::{
-    Claim, Command, Inherited, KafkaVoter, Parcel, Position, State, Succession, Switch, Uuid,
+    Claim, Command, Inherited, KafkaVoter, Parcel, Position, State, Submission, Succession, Switch,
+    Uuid,
 };
 
 use super::parse::Parser;
@@ -142,15 +143,14 @@ impl Shadow {
         Timestamp::from_micros(self.clock)
     }
 
-    /// Applies a command, and checks that a node could restart from the state.
     fn run(&mut self, change: &Command) -> Result<(), String> {
+        self.submit(&change.clone().into())
+    }
+
+    /// Applies a command, and checks that a node could restart from the state.
+    fn submit(&mut self, change: &Submission) -> Result<(), String> {
         let (now, before) = (self.tick(), encode_versioned(&self.state.written()));
-        let outcome = match change.begin(&mut self.state, now) {
-            Progress::Done(outcome) => outcome,
-            Progress::More(mut part) => {
-                std::iter::repeat_with(|| part(&mut self.state)).flatten().next().unwrap()
-            }
-        };
+        let outcome = self.state.apply(now, change);
         self.state.check_invariants(now).unwrap();
         let after = encode_versioned(&self.state.written());
         let read = State::read(&mut Parts::of(&after).unwrap(), now).unwrap();

@@ -1,7 +1,7 @@
 //! A report has none of the secrets in Kafka's records, and none of those in commands.
 
 use yakt_base::access::Secret;
-use yakt_base::machine::command::{Label, decode_extension, encode_extension};
+use yakt_base::machine::command::{Instruction, encode_command};
 use yakt_base::redact::{Redaction, Redactor};
 use yakt_metadata::{
     ClientResource, ConfigChange, ConfigOperation, ConfigResource, DelegationToken, Fallbacks,
@@ -67,13 +67,15 @@ fn redacted(state: &State) -> Vec<u8> {
 
 /// The redacted `command`, in which no secret is left.
 fn redacted_command(command: &Command) -> Command {
-    let bytes = encode_extension::<State>(command, State::VERSION).unwrap();
+    let bytes = encode_command::<State>(&command.clone().into(), State::VERSION).unwrap();
     assert!(has_mark(&bytes), "{command:?}");
     let (bytes, text) =
         <State as Redaction<State>>::command(&bytes, &mut Redactor::default()).unwrap();
     assert!(!has_mark(&bytes) && !has_mark(text.as_bytes()), "{text}");
-    let Some(Label::Extension(version)) = Label::of(&bytes) else { panic!("{text}") };
-    decode_extension(version, &bytes, Command::read).unwrap().0
+    let Ok(Instruction::<State>::Command(read)) = Instruction::decode(&bytes) else {
+        panic!("{text}")
+    };
+    read.command
 }
 
 #[test]
@@ -134,7 +136,7 @@ fn the_secrets_of_own_commands_leave_them_the_state_and_the_history() {
         Command::CreateToken(token),
         Command::AlterToken { id, caller, now_ms: 2, change: TokenPeriod::Renew(2_000) },
         Command::NoteSettings(Fallbacks { given, ..Fallbacks::default() }),
-        Command::AlterConfigs {
+        Command::AlterKafkaConfigs {
             resource: KafkaResource::Client(ClientResource::Group("g".into())),
             changes: vec![set("plugin.credential", "PLANTED-of-a-group")],
             is_whole: false,

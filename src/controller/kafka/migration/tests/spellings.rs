@@ -1,7 +1,7 @@
 //! Inherited values have the meaning that they have in Kafka.
 
 use yakt_metadata::{
-    Change, ConfigChange, ConfigOperation, ConfigResource, Incarnation, KafkaResource,
+    Command, ConfigChange, ConfigOperation, ConfigResource, Incarnation, KafkaResource,
 };
 
 use super::*;
@@ -22,10 +22,12 @@ fn leader(version: u32, configs: &[(&str, &str)]) -> Shadow {
     shadow
 }
 
-fn tell(leader: &mut Shadow, change: fn(Incarnation) -> Change, brokers: &[u32]) {
+fn tell(leader: &mut Shadow, change: fn(Incarnation) -> Command, brokers: &[u32]) {
     for id in brokers.iter().copied() {
         let (broker_id, broker_epoch) = (id.try_into().unwrap(), u64::from(id).try_into().unwrap());
-        leader.run(&Command::Trusted(change(Incarnation { broker_id, broker_epoch }))).unwrap();
+        leader
+            .submit(&Submission::trusted(change(Incarnation { broker_id, broker_epoch })))
+            .unwrap();
     }
 }
 
@@ -33,8 +35,8 @@ fn tell(leader: &mut Shadow, change: fn(Incarnation) -> Change, brokers: &[u32])
 fn an_outdated_replica_is_not_eligible_under_a_padded_minimum() {
     for (version, elected) in [(3, 2), (4, -1)] {
         let mut leader = leader(version, &[(MINIMUM, "1 ")]);
-        tell(&mut leader, Change::FenceBroker, &[3, 2, 1]);
-        tell(&mut leader, Change::UnfenceBroker, &[2]);
+        tell(&mut leader, Command::FenceBroker, &[3, 2, 1]);
+        tell(&mut leader, Command::UnfenceBroker, &[2]);
         assert_eq!(leader.partition().leader, elected);
     }
 }
@@ -49,7 +51,7 @@ fn an_upgrade_ends_only_the_claims_from_a_minimum_that_was_read_too_high() {
         ("2", &[3, 2, 1], Some(vec![1, 2]), 0),
     ] {
         let mut leader = leader(3, &[(MINIMUM, minimum)]);
-        tell(&mut leader, Change::FenceBroker, fenced);
+        tell(&mut leader, Command::FenceBroker, fenced);
         let (before, end) = (leader.partition(), leader.state.next_offset());
         assert!(before.elr.as_ref().is_some_and(|it| it.contains(&2)));
         leader.activate(4);
@@ -62,7 +64,7 @@ fn an_upgrade_ends_only_the_claims_from_a_minimum_that_was_read_too_high() {
 fn remote_storage_in_any_spelling_keeps_its_guards() {
     for (name, value) in [("remote.storage.enable", "false"), ("local.retention.ms", "11")] {
         let operation = ConfigOperation::Set(value.parse().unwrap());
-        let change = Command::AlterConfigs {
+        let change = Command::AlterKafkaConfigs {
             resource: KafkaResource::Cluster(ConfigResource::Topic("t".parse().unwrap())),
             changes: vec![ConfigChange { name: name.parse().unwrap(), operation }],
             is_whole: false,
