@@ -2,10 +2,16 @@
 //! the nodes do not know of.
 //!
 //! A refused broker never learns the leader, so every node does this.
+//!
+//! A fetch does not name its process, and may outlive it. Say that a refused broker sends one to a node
+//! that is cut off. The broker drops its metadata, restarts and registers, and only then can the node
+//! read. A note about the new process would take its partitions offline until its next restart.
 
 use yakt_cluster::env::Env;
 use yakt_cluster::node::Consistency;
-use yakt_metadata::{BrokerId, Command, Divergence, DivergentFetch, Finding, Incarnation, State};
+use yakt_metadata::{
+    BrokerId, Command, Divergence, DivergentFetch, Finding, Incarnation, RecordOffset, State,
+};
 
 use super::fault::Fault;
 use super::front::Front;
@@ -34,9 +40,12 @@ fn examine(
     let rescued = kafka.succession.rescued?;
     let is_refused =
         (1..=long(kafka.first_offset())).contains(&asked.offset) && !is_rescued(state, asked);
+    // Such a process has read records of this history, so a refused fetch is another one's.
+    let has_caught_up = known.is_active() && known.broker_epoch > kafka.first_offset();
     let fetch = match state.divergence(broker_id) {
         _ if !is_refused && state.is_refused_and_unregistered(broker_id) => DivergentFetch::Reset,
         _ if known.is_closed() => return None,
+        _ if is_refused && has_caught_up => return None,
         _ if is_refused && asked.last_epoch.saturating_sub(rescued.epoch) > RESCUE_LEAP => {
             DivergentFetch::OtherRescue
         }
@@ -49,6 +58,12 @@ fn examine(
         _ => return None,
     };
     Some((incarnation, fetch))
+}
+
+/// The epoch and the divergence of `broker`. After a change of either, a fetch may be outdated.
+fn last_process(state: &State, broker: i32) -> Option<(RecordOffset, Option<Divergence>)> {
+    let id: BrokerId = checked(broker)?;
+    Some((state.broker(&id.into())?.fields.broker_epoch, state.stored_divergence(id)))
 }
 
 /// Whether the reader's last record is not in the log of `state`.
@@ -104,11 +119,15 @@ impl<E: Env> Front<E> {
         let is_news = |state: &State| {
             examine(state, broker, asked).is_some() || find_witness(state, broker, asked).is_some()
         };
-        if !self.service.node().image().is_some_and(|it| is_news(&it.state)) {
+        let image = self.service.node().image().filter(|it| is_news(&it.state));
+        let Some(at_arrival) = image.map(|it| last_process(&it.state, broker)) else {
             return Ok(());
-        }
+        };
         // The broker had its records before this read, so a mere lag of this node explains nothing.
         let view = self.service.read(Consistency::Linearizable).await?;
+        if last_process(&view.state, broker) != at_arrival {
+            return Ok(());
+        }
         if let Some(witness) = find_witness(&view.state, broker, asked) {
             drop(view);
             tracing::error!(
