@@ -1,3 +1,4 @@
+import java.util.Arrays;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Optional;
@@ -7,11 +8,15 @@ import org.apache.kafka.common.DirectoryId;
 import org.apache.kafka.common.ElectionType;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
+import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.message.AlterPartitionReassignmentsRequestData;
+import org.apache.kafka.common.message.AlterPartitionReassignmentsResponseData;
 import org.apache.kafka.common.message.BrokerHeartbeatRequestData;
 import org.apache.kafka.common.message.BrokerRegistrationRequestData;
 import org.apache.kafka.common.message.ElectLeadersRequestData;
 import org.apache.kafka.common.message.ElectLeadersResponseData;
 import org.apache.kafka.common.message.UnregisterBrokerRequestData;
+import org.apache.kafka.common.message.UpdateFeaturesRequestData;
 import org.apache.kafka.common.protocol.ApiMessage;
 import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.image.MetadataImage;
@@ -35,6 +40,12 @@ class Differences {
   /** Whether the last request could change the minimum ISR. */
   private boolean isSetting;
 
+  /** The broker that the last request has registered after a crash, or -1. */
+  private int crashed = -1;
+
+  /** Whether the last request was a reassignment. */
+  private boolean isMove;
+
   private MetadataImage before = MetadataImage.EMPTY;
   private MetadataImage after = MetadataImage.EMPTY;
 
@@ -52,11 +63,32 @@ class Differences {
     return request instanceof UnregisterBrokerRequestData it && cleared.contains(it.brokerId());
   }
 
+  /** Whether YAKt would ask for a stored minimum first, where Kafka stores that of its own file. */
+  boolean needsMinimum(ApiMessage request) {
+    var defaults = new ConfigResource(ConfigResource.Type.BROKER, "");
+    return request instanceof UpdateFeaturesRequestData it
+        && it.featureUpdates().stream()
+            .anyMatch(
+                update -> update.feature().startsWith("eligible") && update.maxVersionLevel() > 0)
+        && !after.configs().configMapForResource(defaults).containsKey("min.insync.replicas");
+  }
+
   /** Takes the metadata after the next request. */
   void advance(ApiMessage request, MetadataImage image) {
     before = after;
     after = image;
     isSetting = request.getClass().getSimpleName().matches(".*(Configs|Features).*");
+    isMove = request instanceof AlterPartitionReassignmentsRequestData;
+    crashed = -1;
+    if (request instanceof BrokerRegistrationRequestData it) {
+      var was = before.cluster().broker(it.brokerId());
+      var is = after.cluster().broker(it.brokerId());
+      boolean isNew =
+          is != null && (was == null || !was.incarnationId().equals(is.incarnationId()));
+      if (isNew && (was == null || was.epoch() != it.previousBrokerEpoch())) {
+        crashed = it.brokerId();
+      }
+    }
     if (isSetting) {
       for (var topic : after.topics().topicsById().values()) {
         topic
@@ -91,6 +123,9 @@ class Differences {
     if (was == null || is == null) {
       return Optional.empty();
     }
+    if (reducesOffline(name)) {
+      return Optional.of("a move deletes the other copies of an offline partition");
+    }
     if (!Replicas.contains(Replicas.toList(is.replicas), is.elr)
         || !Replicas.contains(Replicas.toList(is.replicas), is.lastKnownElr)) {
       return Optional.of("a former replica stays eligible");
@@ -107,6 +142,9 @@ class Differences {
     }
     if (was.leader < 0 && was.isr.length == 1 && is.isr.length == 0) {
       return Optional.of("a last member from before the feature leaves the ISR");
+    }
+    if (!after.features().isElrEnabled() && is.isr.length == 1 && is.isr[0] == crashed) {
+      return Optional.of("a last member stays in the ISR after its crash");
     }
     boolean hasAdded =
         was.isr.length == 1 && Replicas.contains(Replicas.toList(was.isr), was.addingReplicas);
@@ -147,6 +185,26 @@ class Differences {
           .filter(it -> it.partitionId() == name.partition() && it.errorCode() == 0)
           .forEach(it -> it.setErrorCode(failure.code()));
     }
+  }
+
+  /** Like {@link #correctElection}, for a move that YAKt has refused. */
+  void correctMove(ApiMessage answer, TopicPartition name, MetadataImage own) {
+    if (answer instanceof AlterPartitionReassignmentsResponseData results
+        && reducesOffline(name)
+        && Arrays.equals(find(before, name).replicas, find(own, name).replicas)) {
+      results.responses().stream()
+          .filter(topic -> topic.name().equals(name.topic()))
+          .flatMap(topic -> topic.partitions().stream())
+          .filter(it -> it.partitionIndex() == name.partition() && it.errorCode() == 0)
+          .forEach(it -> it.setErrorCode(Errors.INVALID_REPLICA_ASSIGNMENT.code()));
+    }
+  }
+
+  private boolean reducesOffline(TopicPartition name) {
+    PartitionRegistration was = find(before, name), is = find(after, name);
+    return isMove
+        && is.leader < 0
+        && !Replicas.contains(Replicas.toList(is.replicas), was.replicas);
   }
 
   private static boolean moves(PartitionRegistration it) {

@@ -11,6 +11,9 @@ import java.util.TreeSet;
 import java.util.regex.Pattern;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.message.DeleteTopicsRequestData;
+import org.apache.kafka.common.message.IncrementalAlterConfigsRequestData;
+import org.apache.kafka.common.message.IncrementalAlterConfigsRequestData.AlterConfigsResource;
+import org.apache.kafka.common.message.IncrementalAlterConfigsRequestData.AlterableConfig;
 import org.apache.kafka.common.protocol.ApiMessage;
 
 /**
@@ -46,6 +49,14 @@ public class Oracle {
       if (differences.breaksKafka(next)) {
         continue;
       }
+      if (differences.needsMinimum(next)) {
+        for (var controller : both) {
+          controller.call(minimumOfOne(), 1);
+          controller.follow();
+        }
+        differences.advance(minimumOfOne(), both.get(0).image);
+        continue;
+      }
       var answers = new ArrayList<ApiMessage>();
       // A failed test shows the end of the output, so the difference comes last.
       var story = new StringBuilder(String.join("\n", both.get(0).metadata()) + "\nstep " + step);
@@ -70,6 +81,7 @@ public class Oracle {
                 .flatMap(differences::reason)
                 .orElseThrow(() -> new AssertionError(story + "\n" + String.join("\n", lines)));
         differences.correctElection(next, answers.get(0), partition, both.get(1).image);
+        differences.correctMove(answers.get(0), partition, both.get(1).image);
         if (topics.add(partition.topic())) {
           excused.merge(reason, 1, Integer::sum);
         }
@@ -103,6 +115,15 @@ public class Oracle {
             + reached.size()
             + " pairs of request and error code: "
             + reached);
+  }
+
+  /** Stores the default of {@code min.insync.replicas} for all brokers. */
+  static ApiMessage minimumOfOne() {
+    var defaults = new AlterConfigsResource().setResourceType((byte) 4).setResourceName("");
+    defaults.configs().add(new AlterableConfig().setName("min.insync.replicas").setValue("1"));
+    var request = new IncrementalAlterConfigsRequestData();
+    request.resources().add(defaults);
+    return request;
   }
 
   static List<String> unequal(Controller kafka, Controller yakt) {

@@ -30,6 +30,10 @@ class Oracle(Case):
         release = RELEASES[seed % len(RELEASES)]
         self.flags = ["--kafka-release", release, *AUTHORIZER_FLAGS, "--kafka-super-users", "User:ANONYMOUS"]
         self.start_nodes(1, session_ms=HOUR_MS)
+        if release >= "4.1":
+            # Kafka begins with this feature. The nodes would first read the files of brokers, and these have none.
+            self.yakt("configs", "set", "brokers", "min.insync.replicas=1")
+            self.yakt("features", "set", "eligible.leader.replicas.version", "1")
         settings = self.folder / "controller.properties"
         settings.write_text(f"""{AUTHORIZER}
             super.users=User:ANONYMOUS
