@@ -18,7 +18,7 @@ use yakt_metadata::{BrokerId, Command, ElectionRule, Finding, Incarnation, Recor
 
 const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/formats");
 
-/// The start of the only command that is read, but no longer written.
+/// The start of the only command that nodes read but never write.
 const ENABLE: [u8; 4] = [5, 4, 2, 0];
 
 /// One example of each variant that the last release lacks.

@@ -86,7 +86,7 @@ pub(crate) enum Rule {
     FullIsrs,
     /// The nodes store no minimum ISR before they have read the files of all brokers.
     ReadFiles,
-    /// A command without a main record no longer answers with that of `kraft.version`.
+    /// The reply to a command without a main record holds no record.
     BareReplies,
 }
 
