@@ -7,7 +7,8 @@ use std::time::Duration;
 use serde_json::json;
 use yakt_cluster::env::rt;
 use yakt_controller::api::{
-    MovePlan, PartitionName, RecordLoss, RepairPlan, RepairRequest, UncleanElectionRequest,
+    MovePlan, PartitionName, RecordLoss, RepairAnswer, RepairPlan, RepairRequest,
+    UncleanElectionRequest,
 };
 use yakt_controller::client::{Client, ClientError};
 use yakt_metadata::{BrokerId, PartitionId, Uuid};
@@ -47,6 +48,22 @@ async fn plan_repair(
         }
         rt::sleep::<SimEnv>(Duration::from_millis(500)).await;
     }
+}
+
+/// Sends the request again while the answer has `more`, as the command line does.
+async fn repair(
+    client: &Client<SimEnv>,
+    request: &RepairRequest,
+) -> Result<RepairAnswer, ClientError> {
+    let deadline = rt::now::<SimEnv>() + REPAIR_LIMIT;
+    let mut total = client.repair_partitions(request).await?;
+    while total.more && rt::now::<SimEnv>() < deadline {
+        let step = client.repair_partitions(request).await?;
+        total.repaired += step.repaired;
+        total.guessed += step.guessed;
+        total.more = step.more;
+    }
+    Ok(total)
 }
 
 /// `size` is that of a partition on its leader's disk, and `free` has each volume of each broker.
@@ -248,6 +265,11 @@ impl Crew {
         let longest = (1..=2).map(|id| site.disk(id).lock().bytes((topic, 0))).max();
         let plan =
             self.call(move |client| async move { plan_repair(&client, &lost).await }).await?;
+        // The replicas run, so each new plan must know more of their logs, even under a quota.
+        let mut own = plan.partitions.iter().filter(|it| it.topic.as_str() == name);
+        if let Some(waiting) = own.find(|it| it.detail.contains("it waits for broker")) {
+            return Err(Violation::liveness(format!("plans: a repair still waits: {waiting:?}")));
+        }
         let shown = |index| {
             let mut all = plan.partitions.iter();
             all.find(|it| it.topic.as_str() == name && it.partition_id.get() == index)?.loss
@@ -259,8 +281,7 @@ impl Crew {
             && (shown(1) == Some(RecordLoss::All)) == (record(1).replicas == [3]);
         let request = RepairRequest::new(&lost, &plan);
         site.judged(|judge| judge.confirm_repair(&plan));
-        let answer =
-            self.call(|client| async move { client.repair_partitions(&request).await }).await?;
+        let answer = self.call(|client| async move { repair(&client, &request).await }).await?;
         let leaders = [0, 1].map(|index| record(index).leader);
         let is_right = is_shown
             && leaders.iter().all(|id| [1, 2, 4].contains(id))

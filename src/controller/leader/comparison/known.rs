@@ -2,6 +2,9 @@
 //!
 //! A broker with a small quota answers for only some partitions in each round. The log of an offline
 //! partition does not change until the partition or one of its brokers does.
+//!
+//! Say that a broker answers for 8 of 14 partitions in a round. A plan elects nothing, so the next one
+//! asks about the same 14. Unless the 8 complete comparisons are kept too, no round reaches the rest.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -39,9 +42,10 @@ impl KnownLogs {
         if all.used.replace(now).is_some_and(|used| used + MEMORY < now) {
             all.logs.clear();
         }
+        let is_cut_short = compared.iter().any(Comparison::is_unread);
         for it in compared {
             let known = it.logs.iter().filter_map(|(id, answer)| Some((*id, answer.clone().ok()?)));
-            if it.is_guess() {
+            if is_cut_short || it.is_guess() {
                 all.logs.insert(it.vacancy.key(), (it.vacancy.last_change, known.collect()));
             } else {
                 all.logs.remove(&it.vacancy.key());
