@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use yakt_base::program_name::PROGRAM;
+use yakt_cluster::http::cluster::READYZ;
 use yakt_cluster::node::{ClusterStatus, MemberStatus, NodeId};
 use yakt_cluster::remote::ClientError;
 
@@ -151,7 +152,7 @@ fn outsiders(
 }
 
 async fn why_not_ready(remote: &Endpoints, addr: &str) -> Result<Option<String>, Failure> {
-    let request = hyper::Request::get("/readyz").body([].as_slice().into())?;
+    let request = hyper::Request::get(READYZ.path).body([].as_slice().into())?;
     let answer = remote.connection(addr).send(request).await?;
     if answer.status().is_success() {
         return Ok(None);

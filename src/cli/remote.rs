@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use yakt_base::program_name::{PROGRAM, SERVICE_HEADER};
 use yakt_cluster::env::TokioEnv;
+use yakt_cluster::http::cluster::CLUSTER;
 use yakt_cluster::node::MemberStatus;
 use yakt_cluster::remote::connection::Connection;
 use yakt_cluster::remote::settings::{Opened, Settings, SettingsError, Url};
@@ -136,7 +137,7 @@ impl Endpoints {
     /// Fails if a node says that it runs another service. The command itself reports other failures.
     pub(super) async fn verified(self) -> Result<Self, Failure> {
         let ask = async |addr: &String| {
-            let request = hyper::Request::get("/cluster").body([].as_slice().into()).ok()?;
+            let request = hyper::Request::get(CLUSTER.path).body([].as_slice().into()).ok()?;
             let answer = self.connection(addr).with_limit(NAME_LIMIT).send(request).await.ok()?;
             let other = owner::stranger(answer.headers().get(SERVICE_HEADER)?.to_str().ok()?)?;
             Some(format!("the node at {addr} runs the service {other:?}; give another --addr"))

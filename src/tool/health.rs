@@ -8,6 +8,7 @@ use yakt_cli::remote::Endpoints;
 use yakt_cli::{Failure, print};
 use yakt_controller::api::Health;
 use yakt_controller::client::Client;
+use yakt_controller::http::brokers::GET_ACTIVE_BROKERS;
 
 use super::metadata::{ids, migration};
 use super::{Yakt, counted};
@@ -49,7 +50,7 @@ impl Extension for Yakt {
 /// Whether the node at `addr` runs another service. Every release of the metadata has this route, for
 /// every role. An unknown route is forbidden to all but admins.
 async fn lacks_metadata(remote: &Endpoints, addr: &str) -> bool {
-    let Ok(request) = Request::get("/get_active_brokers").body([].as_slice().into()) else {
+    let Ok(request) = Request::get(GET_ACTIVE_BROKERS.path).body([].as_slice().into()) else {
         return false;
     };
     let answer = remote.connection(addr).send(request).await;

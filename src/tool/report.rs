@@ -4,6 +4,8 @@ use serde_json::Value;
 use yakt_base::redact::Redactor;
 use yakt_cli::Failure;
 use yakt_cli::report::Extension;
+use yakt_controller::http::kafka::DESCRIBE_KAFKA;
+use yakt_controller::http::overview::DESCRIBE_HEALTH;
 use yakt_metadata::State;
 
 use super::Yakt;
@@ -13,8 +15,14 @@ impl Extension for Yakt {
     type Redaction = State;
 
     const KNOWS_SECRETS: bool = true;
-    const PAGES: &[&str] =
-        &["/describe_health?consistency=stale", "/describe_kafka?consistency=stale"];
+
+    fn pages() -> Vec<String> {
+        let stale = "consistency=stale";
+        vec![
+            DESCRIBE_HEALTH.with_query(stale).to_string(),
+            DESCRIBE_KAFKA.with_query(stale).to_string(),
+        ]
+    }
 
     fn has_state((): &()) -> bool {
         true

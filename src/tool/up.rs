@@ -10,6 +10,7 @@ use yakt_cli::up::process::Process;
 use yakt_cli::up::secure::{LOOPBACK, Secrets};
 use yakt_cli::up::{ANSWER_LIMIT, Extension, WATCH_INTERVAL};
 use yakt_controller::api::KafkaStatus;
+use yakt_controller::http::kafka::DESCRIBE_KAFKA;
 
 use super::demo::{self, BROKERS};
 
@@ -64,7 +65,7 @@ impl Extension for Flags {
         let first = running.first()?;
         let announced = async {
             loop {
-                let status = first.ask("/describe_kafka").await;
+                let status = first.ask(DESCRIBE_KAFKA.path).await;
                 let status =
                     status.and_then(|(_, it)| serde_json::from_slice::<KafkaStatus>(&it).ok());
                 if status.is_some_and(|status| status.controllers.len() >= running.len()) {

@@ -10,6 +10,8 @@ use serde_json::Value;
 use yakt_base::codec::decode_versioned;
 use yakt_base::machine::Timestamp;
 use yakt_cluster::env::{Env, TokioEnv};
+use yakt_cluster::http::cluster::{CLUSTER, ELECTIONS, READYZ};
+use yakt_cluster::http::report::{REPORT, REPORT_DATA};
 use yakt_cluster::node::{ClusterStatus, NodeReport, STORED_BYTES_MAX, StoredData};
 use yakt_cluster::recovery::Backup;
 use yakt_cluster::recovery::report::AskedNode;
@@ -34,7 +36,10 @@ pub(super) fn now() -> Timestamp {
 }
 
 /// Asks the given addresses, and then every member that an answer names.
-pub(super) async fn ask_all(remote: &Endpoints, pages: &[&str]) -> Result<Vec<AskedNode>, Failure> {
+pub(super) async fn ask_all(
+    remote: &Endpoints,
+    pages: &[String],
+) -> Result<Vec<AskedNode>, Failure> {
     let (mut nodes, mut first_error) = (Vec::<AskedNode>::new(), None);
     let mut next: Vec<_> = remote.addrs.iter().map(|addr| (None, addr.clone())).collect();
     let mut asked: BTreeSet<_> = remote.addrs.iter().cloned().collect();
@@ -85,23 +90,28 @@ pub(super) async fn ask_all(remote: &Endpoints, pages: &[&str]) -> Result<Vec<As
 }
 
 /// Fills `node` with its answers.
-async fn ask(remote: &Endpoints, node: &mut AskedNode, pages: &[&str]) -> Result<(), ClientError> {
+async fn ask(
+    remote: &Endpoints,
+    node: &mut AskedNode,
+    pages: &[String],
+) -> Result<(), ClientError> {
     let (addr, before) = (node.addr.clone(), now());
-    match get_json::<NodeReport>(remote, &addr, "/cluster/report").await {
+    match get_json::<NodeReport>(remote, &addr, REPORT.path).await {
         Ok(report) => {
             let middle = before.micros().midpoint(now().micros());
             node.clock_ahead_micros = report.time.micros().wrapping_sub(middle).cast_signed();
             node.report = Some(report);
         }
         Err(ClientError::Refused { status: 404, .. }) => {
-            node.status = Some(get_json::<ClusterStatus>(remote, &addr, "/cluster").await?);
+            node.status = Some(get_json::<ClusterStatus>(remote, &addr, CLUSTER.path).await?);
             node.failure = Some("its release is too old to report them".to_owned());
         }
         Err(error) => return Err(error),
     }
     node.id = node.cluster().map(|status| status.node);
-    let elections = node.report.is_none().then_some(&"/cluster/elections");
-    let paths = ["/readyz", METRICS].iter().chain(elections).chain(pages);
+    let elections = node.report.is_none().then_some(ELECTIONS.path);
+    let paths =
+        [READYZ.path, METRICS].into_iter().chain(elections).chain(pages.iter().map(String::as_str));
     let asking = paths.map(async |path| {
         let page = match get(remote, &addr, path, ANSWER_LIMIT).await {
             Ok(bytes) => serde_json::from_slice(&bytes).unwrap_or_else(|_| lines(&bytes)),
@@ -137,7 +147,7 @@ pub(super) async fn download(
 
 async fn download_from(remote: &Endpoints, node: &AskedNode) -> Result<StoredData, Failure> {
     if node.report.is_some() {
-        let bytes = get(remote, &node.addr, "/cluster/report/data", DOWNLOAD_LIMIT).await?;
+        let bytes = get(remote, &node.addr, REPORT_DATA.path, DOWNLOAD_LIMIT).await?;
         return Ok(decode_versioned(&bytes)?);
     }
     let bytes = remote.node(&node.addr).backup(|_, _| {}).await?;

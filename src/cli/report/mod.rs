@@ -73,7 +73,9 @@ pub trait Extension: recovery::Extension {
     const KNOWS_SECRETS: bool = false;
 
     /// The paths of JSON that each node is asked for. They must need no leader.
-    const PAGES: &[&str] = &[];
+    fn pages() -> Vec<String> {
+        Vec::new()
+    }
 
     /// Whether the report gets the state and the commands.
     fn has_state(flags: &Self::ReportFlags) -> bool;
@@ -112,7 +114,7 @@ pub(super) async fn run<S: Extension>(args: Args<S::ReportFlags>) -> Result<(), 
         missing: Vec::new(),
         program: format!("{PROGRAM} on YAKt {}", env!("CARGO_PKG_VERSION")),
         created: collect::now(),
-        nodes: collect::ask_all(&remote, S::PAGES).await?,
+        nodes: collect::ask_all(&remote, &S::pages()).await?,
         history: None,
         data: None,
     };

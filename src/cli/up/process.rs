@@ -12,6 +12,7 @@ use uuid::Uuid;
 use yakt_base::program_name::PROGRAM;
 use yakt_cluster::env::{TokioEnv, rt};
 use yakt_cluster::http::INSTANCE_HEADER;
+use yakt_cluster::http::cluster::{CLUSTER, READYZ};
 use yakt_cluster::node::ClusterStatus;
 
 use super::ANSWER_LIMIT;
@@ -114,13 +115,13 @@ impl Process {
 
     /// Whether the child is ready.
     pub(super) async fn is_ready(&self) -> bool {
-        self.ask("/readyz").await.is_some_and(|(instance, _)| instance == Some(self.instance))
+        self.ask(READYZ.path).await.is_some_and(|(instance, _)| instance == Some(self.instance))
     }
 
     /// The cluster status as reported by the child. After the child has exited, accepts an answer
     /// from any process at its address, because the user may have restarted the node by hand.
     pub(super) async fn status(&self) -> Option<ClusterStatus> {
-        let (instance, answer) = self.ask("/cluster").await?;
+        let (instance, answer) = self.ask(CLUSTER.path).await?;
         // Another cluster may answer while the child starts.
         let is_expected = instance? == self.instance || self.child.is_none();
         serde_json::from_slice(&answer).ok().filter(|_| is_expected)

@@ -27,7 +27,7 @@ use self::protocol::{FOLLOW, PROPOSE, QUERY};
 use self::queries::Queries;
 use crate::env::Env;
 use crate::http::access::{declare_built_in, declare_posted_read};
-use crate::http::{cluster_routes_of, console, protect_library, with_fallbacks};
+use crate::http::{cluster_routes, console, protect_library, with_fallbacks};
 use crate::node::Node;
 
 mod commands;
@@ -159,14 +159,12 @@ pub fn router<E: Env, A: App>(node: Node<E, A>) -> Router {
         declare_built_in(&node, Method::GET, path, Need::Read);
     }
     let queries = Queries::new(node.clone());
-    let calls = [
-        (PROPOSE, post(commands::propose::<E, A>)),
-        (QUERY, post(queries::query::<E, A>).with_state(Arc::clone(&queries))),
-        (FOLLOW, post(follow::follow::<E, A>).with_state(queries)),
-    ];
-    let routes = calls.into_iter().chain(cluster_routes_of(&node)).chain(console::routes(&node));
-    let router = routes
-        .fold(Router::new(), |router, (path, methods)| router.route(path, methods))
+    let router = Router::new()
+        .route(PROPOSE, post(commands::propose::<E, A>))
+        .route(QUERY, post(queries::query::<E, A>).with_state(Arc::clone(&queries)))
+        .route(FOLLOW, post(follow::follow::<E, A>).with_state(queries))
+        .merge(cluster_routes(&node.erased()).with_state(()))
+        .merge(console::routes(&node))
         .merge(A::routes(&node));
     protect_library(node, with_fallbacks(router, "post JSON to /propose, /query or /follow"))
 }

@@ -9,17 +9,16 @@ use yakt_base::machine::Machine;
 
 use super::access::{Principal, signed_in};
 use super::code::Code;
-use super::description::refusals;
+use super::operation::{Api, GET, Operation, POST, Route};
 use super::problem::Problem;
-use super::validation::{self, Validation, WITHOUT_BODY};
+use super::validation::{self, Validation};
 use crate::env::Env;
 use crate::node::Node;
 use crate::node::protection::{SignIn, UncheckedCaller};
 
-refusals! {
-    AnyPath: [Code::METHOD_NOT_ALLOWED];
-    EnforceRefusals: WITHOUT_BODY,
-        [Code::NOT_SECURED, Code::UPGRADE_NEEDED, Code::NO_LEADER, Code::STARTING, Code::OUTCOME_UNKNOWN];
+pub(super) fn add_to<E: Env, M: Machine>(api: &mut impl Api<Node<E, M>>) {
+    api.add(CHECKS, show::<E, M>);
+    api.add(ENFORCE_CHECKS, enforce::<E, M>);
 }
 
 /// The checks that one node makes of its callers.
@@ -78,34 +77,44 @@ impl CheckStatus {
     }
 }
 
-/// Show which checks this node makes of its callers
-#[utoipa::path(
-    get,
-    path = "/cluster/checks",
-    operation_id = "checks",
-    tag = "access",
-    responses((status = 200, description = "The checks of the asked node.", body = CheckStatus), AnyPath)
-)]
-pub(super) async fn show<E: Env, M: Machine>(
+pub(crate) const CHECKS: Operation<(), Json<CheckStatus>> = Operation::new(Route {
+    path: "/cluster/checks",
+    id: "checks",
+    role: Need::Read,
+    tag: "access",
+    summary: "Show which checks this node makes of its callers",
+    answer: "The checks of the asked node.",
+    ..GET
+});
+
+async fn show<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
     caller: Principal,
 ) -> Json<CheckStatus> {
     Json(CheckStatus::of(&node, &caller))
 }
 
-/// Enforce the checks
-///
-/// From now on, every node with TLS makes HTTP clients sign in, and enforces Kafka's ACLs. This
-/// cannot be undone. The caller must sign in as an admin, even if the node does not ask for that yet.
-#[utoipa::path(
-    post,
-    path = "/cluster/checks",
-    operation_id = "enforceChecks",
-    tag = "access",
-    params(Validation),
-    responses((status = 200, description = "The checks of the asked node.", body = CheckStatus), EnforceRefusals)
-)]
-pub(super) async fn enforce<E: Env, M: Machine>(
+pub(crate) const ENFORCE_CHECKS: Operation<Validation, Json<CheckStatus>> = Operation::new(Route {
+    path: "/cluster/checks",
+    id: "enforceChecks",
+    role: Need::Admin,
+    tag: "access",
+    summary: "Enforce the checks",
+    details: "\
+    From now on, every node with TLS makes HTTP clients sign in, and enforces Kafka's ACLs. This
+    cannot be undone. The caller must sign in as an admin, even if the node does not ask for that yet.",
+    answer: "The checks of the asked node.",
+    refusals: &[
+        Code::NOT_SECURED,
+        Code::UPGRADE_NEEDED,
+        Code::NO_LEADER,
+        Code::STARTING,
+        Code::OUTCOME_UNKNOWN,
+    ],
+    ..POST
+});
+
+async fn enforce<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
     caller: Principal,
     request: Request,

@@ -9,41 +9,35 @@ use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::response::IntoResponse;
 use futures_util::StreamExt;
+use yakt_base::access::Need;
 use yakt_base::machine::Machine;
 
 use super::access::Principal;
-use super::code::Code;
-use super::description::refusals;
 use super::instance::instance;
+use super::operation::{Api, GET, Operation, Route};
 use crate::env::Env;
 use crate::node::{Node, NodeStatus};
 
-refusals! {
-    AnyPath: [Code::METHOD_NOT_ALLOWED];
+pub(super) fn add_to<E: Env, M: Machine>(api: &mut impl Api<Node<E, M>>) {
+    api.add(WATCH_CLUSTER, watch::<E, M>);
 }
 
-/// Watch the cluster as this node sees it
-///
-/// The answer is a stream of Server-Sent Events that ends when the node stops. The `data` of each
-/// event contains the answer of `/cluster`, and also `leaderSince`, `votedFor`, `applied`,
-/// `snapshot` and `version`. An event follows each step of an election and each membership change.
-/// Otherwise, the node sends one event per second.
-#[utoipa::path(
-    get,
-    path = "/cluster/watch",
-    operation_id = "watchCluster",
-    tag = "node",
-    responses(
-        (
-            status = 200,
-            description = "The stream.",
-            body = String,
-            content_type = "text/event-stream"
-        ),
-        AnyPath,
-    )
-)]
-pub(super) async fn watch<E: Env, M: Machine>(
+pub(crate) const WATCH_CLUSTER: Operation<(), String> = Operation::new(Route {
+    path: "/cluster/watch",
+    id: "watchCluster",
+    role: Need::Read,
+    summary: "Watch the cluster as this node sees it",
+    details: "\
+    The answer is a stream of Server-Sent Events that ends when the node stops. The `data` of each
+    event contains the answer of `/cluster`, and also `leaderSince`, `votedFor`, `applied`,
+    `snapshot` and `version`. An event follows each step of an election and each membership change.
+    Otherwise, the node sends one event per second.",
+    answer: "The stream.",
+    media: "text/event-stream",
+    ..GET
+});
+
+async fn watch<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
     caller: Principal,
 ) -> impl IntoResponse {

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::prefix;
 
-/// The server in the text of [`cluster_description`](super::cluster_description).
+/// The server in the text of a [`Document`](super::operation::Document).
 const ROOT_SERVER: &str = r#""url": "/""#;
 
 /// The answer with the description `text`. Its server is the prefix under which `request` came.

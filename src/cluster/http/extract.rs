@@ -4,15 +4,18 @@ use std::fmt;
 
 use axum::extract::{FromRequestParts, Path};
 use axum::http::request::Parts;
+use serde::Serialize;
 use serde::de::{Deserialize, Deserializer, Error, Unexpected, Visitor};
+use serde_json::json;
 use yakt_base::quote::quoted;
 
 use super::code::Code;
+use super::operation::{Draft, Input, NoBody};
 use super::problem::Problem;
 use crate::raft::NodeId;
 
 /// A member's node id, taken from the request path.
-pub(super) struct MemberPath(pub(super) NodeId);
+pub struct MemberPath(pub(super) NodeId);
 
 impl<S: Send + Sync> FromRequestParts<S> for MemberPath {
     type Rejection = Problem;
@@ -27,13 +30,25 @@ impl<S: Send + Sync> FromRequestParts<S> for MemberPath {
     }
 }
 
+impl Input for MemberPath {
+    type Body = NoBody;
+
+    fn describe(draft: &mut Draft) {
+        let maximum = (1_u64 << 53) - 1;
+        draft.path(
+            &json!({ "type": "integer", "format": "int64", "minimum": 1, "maximum": maximum }),
+        );
+    }
+}
+
 /// `text` without the fraction `.0`. For JSON Schema, `7.0` is an integer.
 pub fn integer(text: &str) -> &str {
     text.strip_suffix(".0").unwrap_or(text)
 }
 
 /// A member's node id, taken from the request body.
-pub(super) struct Member(pub(super) NodeId);
+#[derive(Serialize)]
+pub(crate) struct Member(pub(crate) NodeId);
 
 impl<'de> Deserialize<'de> for Member {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

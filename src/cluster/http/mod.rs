@@ -14,7 +14,7 @@
 //! | [`idempotency`] | the header `Idempotency-Key` |
 //! | [`access`] | the roles that may call a route, and the caller |
 //! | [`protect`] | checks of the headers `Host` and `Origin` |
-//! | `description` | an `OpenAPI` document with the errors of each endpoint |
+//! | `operation` | the description of an endpoint, for the router, the client and `OpenAPI` |
 //!
 //! Rules for all endpoints:
 //!
@@ -48,22 +48,22 @@
 //!
 //! Limitation: an IPv6 client with many addresses counts as many clients.
 
-use axum::routing::MethodRouter;
 use axum::{Router, middleware};
 use yakt_base::machine::Machine;
 
+use self::operation::{Api, Served};
 use crate::env::Env;
 use crate::node;
 
 pub mod access;
 mod bad_head;
 pub mod body;
-mod checks;
-mod cluster;
-mod cluster_watch;
+pub(crate) mod checks;
+pub mod cluster;
+pub(crate) mod cluster_watch;
 mod code;
 pub mod console;
-pub mod description;
+pub(crate) mod description;
 pub mod docs;
 mod door;
 mod dry_run;
@@ -78,6 +78,7 @@ mod instance;
 mod json;
 mod metrics;
 mod only;
+pub mod operation;
 mod origin;
 mod overload;
 mod prefix;
@@ -85,11 +86,11 @@ mod problem;
 pub mod query;
 mod ready_limit;
 mod rebinding;
-mod report;
+pub mod report;
 pub(crate) mod server;
 pub mod sharing;
 mod slots;
-mod tokens;
+pub(crate) mod tokens;
 pub mod validation;
 mod warning;
 
@@ -99,8 +100,6 @@ use only::only;
 pub(crate) use prefix::Prefixes;
 
 pub use checks::CheckStatus;
-pub use cluster::cluster_description;
-use cluster::cluster_routes;
 pub use code::Code;
 pub use instance::INSTANCE_HEADER;
 pub use metrics::metrics;
@@ -133,17 +132,24 @@ pub const FAREWELLS_MAX: usize = 64;
 /// `yakt remove` and `yakt transfer` work with the service. [`serve`](crate::server::serve) has an
 /// example.
 pub fn cluster_router<E: Env, M: Machine>(node: node::Node<E, M>) -> Router {
-    let routes = cluster_routes_of(&node);
-    let router = routes.fold(Router::new(), |router, (path, methods)| router.route(path, methods));
-    protect_library(node, router)
+    let routes = cluster_routes(&node.erased());
+    protect_library(node, routes.with_state(()))
 }
 
-/// [`cluster_routes`] that `node` answers. All machines share their code.
-pub fn cluster_routes_of<E: Env, M: Machine>(
-    node: &node::Node<E, M>,
-) -> impl Iterator<Item = (&'static str, MethodRouter<node::Node<E, M>>)> {
-    let routes = cluster_routes::<E, node::AnyMachine>().into_iter();
-    routes.map(|(path, methods)| (path, methods.with_state(node.erased())))
+/// The routes of [`cluster_router`], before they are protected. All machines share their code.
+pub fn cluster_routes<E: Env>(node: &node::AnyNode<E>) -> Router {
+    let mut served = Served::new(node.clone());
+    add_cluster_operations::<E>(&mut served);
+    served.with_state(node.clone())
+}
+
+/// The operations that every service has.
+pub fn add_cluster_operations<E: Env>(api: &mut impl Api<node::AnyNode<E>>) {
+    cluster::add_to::<E, _>(api);
+    cluster_watch::add_to::<E, _>(api);
+    report::add_to::<E, _>(api);
+    tokens::add_to::<E, _>(api);
+    checks::add_to::<E, _>(api);
 }
 
 /// Makes `node` the state of `router`, and checks each request:

@@ -1,51 +1,56 @@
 //! The routes from which `yakt report` collects its file.
 
+#![allow(missing_docs, reason = "each operation has a summary")]
+
 use axum::Json;
+use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::IntoResponse;
+use serde_json::Value;
+use yakt_base::access::Need;
 use yakt_base::machine::Machine;
 
-use super::description::refusals;
+use super::operation::{Api, GET, Operation, Route};
 use super::{Code, Problem};
 use crate::env::Env;
 use crate::node::{Node, STORED_BYTES_MAX};
 
-refusals! {
-    ReportRefusals: [Code::METHOD_NOT_ALLOWED];
-    DataRefusals: [Code::MACHINE_FAULT, Code::NOT_NOW, Code::OVERLOADED, Code::STARTING];
+pub(super) fn add_to<E: Env, M: Machine>(api: &mut impl Api<Node<E, M>>) {
+    api.add(REPORT, show::<E, M>);
+    api.add(REPORT_DATA, data::<E, M>);
 }
 
-/// Show this node's part of a report
-///
-/// The answer has the node's versions, settings, status, recent events and log lines. It needs no
-/// leader. Any release may change its form, so use `yakt report`.
-#[utoipa::path(
-    get,
-    path = "/cluster/report",
-    operation_id = "report",
-    tag = "node",
-    responses((status = 200, description = "The node's part.", body = Object), ReportRefusals)
-)]
-pub(super) async fn show<E: Env, M: Machine>(State(node): State<Node<E, M>>) -> impl IntoResponse {
+pub const REPORT: Operation<(), Value> = Operation::new(Route {
+    path: "/cluster/report",
+    id: "report",
+    role: Need::Admin,
+    summary: "Show this node's part of a report",
+    details: "\
+    The answer has the node's versions, settings, status, recent events and log lines. It needs no
+    leader. Any release may change its form, so use `yakt report`.",
+    answer: "The node's part.",
+    ..GET
+});
+
+async fn show<E: Env, M: Machine>(State(node): State<Node<E, M>>) -> impl IntoResponse {
     ([(header::CACHE_CONTROL, "no-store")], Json(node.report()))
 }
 
-/// Download this node's snapshot and committed log
-///
-/// The answer needs no leader. Like a backup, it contains secrets, which `yakt report` removes. Any
-/// release may change its form. The answer is 503 `not_now` if the data exceed 128 MiB.
-#[utoipa::path(
-    get,
-    path = "/cluster/report/data",
-    operation_id = "reportData",
-    tag = "node",
-    responses(
-        (status = 200, description = "The data.", content_type = "application/octet-stream"),
-        DataRefusals,
-    )
-)]
-pub(super) async fn data<E: Env, M: Machine>(
+pub const REPORT_DATA: Operation<(), Bytes> = Operation::new(Route {
+    path: "/cluster/report/data",
+    id: "reportData",
+    role: Need::Admin,
+    summary: "Download this node's snapshot and committed log",
+    details: "\
+    The answer needs no leader. Like a backup, it contains secrets, which `yakt report` removes. Any
+    release may change its form. The answer is 503 `not_now` if the data exceed 128 MiB.",
+    answer: "The data.",
+    refusals: &[Code::MACHINE_FAULT, Code::NOT_NOW, Code::OVERLOADED, Code::STARTING],
+    ..GET
+});
+
+async fn data<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
 ) -> Result<impl IntoResponse, Problem> {
     let bytes = node.stored_data().await?.ok_or_else(|| {

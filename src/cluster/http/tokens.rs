@@ -4,36 +4,32 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{Request, State};
-use axum::http::{StatusCode, header};
+use axum::http::{Method, StatusCode, header};
 use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use yakt_base::access::{AccessRole, Secret};
+use yakt_base::access::{AccessRole, Need, Secret};
 use yakt_base::machine::{Machine, Token};
 
 use super::access::Principal;
 use super::body::{parse_and_warn, read_json};
 use super::code::Code;
-use super::description::{BODY, refusals};
 use super::extract::path_text;
 use super::fields::{Reading, names_of};
+use super::operation::{Api, GET, JsonList, NamedBody, Operation, POST, Route, TextPath};
 use super::problem::Problem;
-use super::validation::{self, Validation, WITHOUT_BODY};
+use super::validation::{self, Validation};
 use crate::env::Env;
 use crate::node::protection::SignIn;
 use crate::node::{Node, TokenError, warrant};
 
-refusals! {
-    AnyPath: [Code::METHOD_NOT_ALLOWED];
-    ListRefusals: READ;
-    AddRefusals: BODY, READ,
-        [Code::INVALID_QUERY, Code::TOKEN_CONFLICT, Code::UPGRADE_NEEDED, Code::OUTCOME_UNKNOWN];
-    RevokeRefusals: WITHOUT_BODY, READ, [Code::INVALID_PATH, Code::UNKNOWN_TOKEN, Code::OUTCOME_UNKNOWN];
-    ResumeRefusals: WITHOUT_BODY, READ,
-        [Code::INVALID_PATH, Code::TOKEN_CONFLICT, Code::UNKNOWN_TOKEN, Code::UPGRADE_NEEDED, Code::OUTCOME_UNKNOWN];
+pub(super) fn add_to<E: Env, M: Machine>(api: &mut impl Api<Node<E, M>>) {
+    api.add(CALLER, caller::<E, M>);
+    api.add(LIST_TOKENS, list::<E, M>);
+    api.add(ADD_TOKEN, add::<E, M>);
+    api.add(REVOKE_TOKEN, revoke::<E, M>);
+    api.add(RESUME_TOKEN, resume::<E, M>);
 }
-
-const READ: [Code; 2] = [Code::NO_LEADER, Code::STARTING];
 
 /// A request for a token.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -88,15 +84,17 @@ pub struct CallerStatus {
     pub authenticates: bool,
 }
 
-/// Show the caller's name and role
-#[utoipa::path(
-    get,
-    path = "/cluster/caller",
-    operation_id = "caller",
-    tag = "access",
-    responses((status = 200, description = "The caller.", body = CallerStatus), AnyPath)
-)]
-pub(super) async fn caller<E: Env, M: Machine>(
+pub(crate) const CALLER: Operation<(), Json<CallerStatus>> = Operation::new(Route {
+    path: "/cluster/caller",
+    id: "caller",
+    role: Need::Read,
+    tag: "access",
+    summary: "Show the caller's name and role",
+    answer: "The caller.",
+    ..GET
+});
+
+async fn caller<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
     caller: Principal,
 ) -> Json<CallerStatus> {
@@ -104,33 +102,45 @@ pub(super) async fn caller<E: Env, M: Machine>(
     Json(CallerStatus { name: caller.name().to_owned(), role: caller.role(), authenticates })
 }
 
-/// List the tokens
-#[utoipa::path(
-    get,
-    path = "/cluster/tokens",
-    operation_id = "listTokens",
-    tag = "access",
-    responses((status = 200, description = "The tokens, by name.", body = Vec<Token>), ListRefusals)
-)]
-pub(super) async fn list<E: Env, M: Machine>(
+pub(crate) const LIST_TOKENS: Operation<(), JsonList<Token>> = Operation::new(Route {
+    path: "/cluster/tokens",
+    id: "listTokens",
+    role: Need::Admin,
+    tag: "access",
+    summary: "List the tokens",
+    answer: "The tokens, by name.",
+    refusals: &[Code::NO_LEADER, Code::STARTING],
+    ..GET
+});
+
+async fn list<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
 ) -> Result<Json<Vec<Token>>, Problem> {
     Ok(Json(node.tokens().await?))
 }
 
-/// Create a token
-///
-/// The cluster stores only a hash of the secret. After a 504, revoke the name and ask again.
-#[utoipa::path(
-    post,
-    path = "/cluster/tokens",
-    operation_id = "addToken",
-    tag = "access",
-    params(Validation),
-    request_body = TokenRequest,
-    responses((status = 201, description = "The token and its secret.", body = NewToken), AddRefusals)
-)]
-pub(super) async fn add<E: Env, M: Machine>(
+pub(crate) const ADD_TOKEN: Operation<NamedBody<TokenRequest>, Json<NewToken>> =
+    Operation::new(Route {
+        path: "/cluster/tokens",
+        id: "addToken",
+        role: Need::Admin,
+        tag: "access",
+        summary: "Create a token",
+        details: "\
+    The cluster stores only a hash of the secret. After a 504, revoke the name and ask again.",
+        status: 201,
+        answer: "The token and its secret.",
+        refusals: &[
+            Code::TOKEN_CONFLICT,
+            Code::UPGRADE_NEEDED,
+            Code::NO_LEADER,
+            Code::STARTING,
+            Code::OUTCOME_UNKNOWN,
+        ],
+        ..POST
+    });
+
+async fn add<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
     caller: Principal,
     request: Request,
@@ -165,19 +175,24 @@ pub(super) async fn add<E: Env, M: Machine>(
     Ok((status, [(header::CACHE_CONTROL, "no-store")], Json(NewToken { token, secret })))
 }
 
-/// Revoke a token
-///
-/// After the answer, the token changes nothing on any node, and reads nothing that is newer than its
-/// revocation. The request may be repeated.
-#[utoipa::path(
-    delete,
-    path = "/cluster/tokens/{name}",
-    operation_id = "revokeToken",
-    tag = "access",
-    params(("name" = String, Path, description = "The token's name."), Validation),
-    responses((status = 200, description = "The revoked token.", body = Token), RevokeRefusals)
-)]
-pub(super) async fn revoke<E: Env, M: Machine>(
+pub(crate) const REVOKE_TOKEN: Operation<(TextPath, Validation), Json<Token>> =
+    Operation::new(Route {
+        method: &Method::DELETE,
+        path: "/cluster/tokens/{name}",
+        parameter: "The token's name.",
+        id: "revokeToken",
+        role: Need::Admin,
+        tag: "access",
+        summary: "Revoke a token",
+        details: "\
+    After the answer, the token changes nothing on any node, and reads nothing that is newer than its
+    revocation. The request may be repeated.",
+        answer: "The revoked token.",
+        refusals: &[Code::UNKNOWN_TOKEN, Code::NO_LEADER, Code::STARTING, Code::OUTCOME_UNKNOWN],
+        ..POST
+    });
+
+async fn revoke<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
     request: Request,
 ) -> Result<Json<Token>, Problem> {
@@ -190,19 +205,30 @@ pub(super) async fn revoke<E: Env, M: Machine>(
     Ok(Json(newest.ok_or(TokenError::Unknown)?))
 }
 
-/// Resume a token
-///
-/// A restore and a recovery suspend all tokens, because their data may lack a revocation. The request
-/// may be repeated.
-#[utoipa::path(
-    post,
-    path = "/cluster/tokens/{name}/resume",
-    operation_id = "resumeToken",
-    tag = "access",
-    params(("name" = String, Path, description = "The token's name."), Validation),
-    responses((status = 200, description = "The token.", body = Token), ResumeRefusals)
-)]
-pub(super) async fn resume<E: Env, M: Machine>(
+pub(crate) const RESUME_TOKEN: Operation<(TextPath, Validation), Json<Token>> =
+    Operation::new(Route {
+        path: "/cluster/tokens/{name}/resume",
+        parameter: "The token's name.",
+        id: "resumeToken",
+        role: Need::Admin,
+        tag: "access",
+        summary: "Resume a token",
+        details: "\
+    A restore and a recovery suspend all tokens, because their data may lack a revocation. The request
+    may be repeated.",
+        answer: "The token.",
+        refusals: &[
+            Code::UNKNOWN_TOKEN,
+            Code::TOKEN_CONFLICT,
+            Code::UPGRADE_NEEDED,
+            Code::NO_LEADER,
+            Code::STARTING,
+            Code::OUTCOME_UNKNOWN,
+        ],
+        ..POST
+    });
+
+async fn resume<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
     request: Request,
 ) -> Result<Json<Token>, Problem> {

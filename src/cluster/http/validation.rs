@@ -18,7 +18,7 @@ use super::warning::warn_of_ignored;
 use crate::env::Env;
 
 /// Errors of [`without_body`].
-pub const WITHOUT_BODY: [Code; 7] = [
+pub(super) const WITHOUT_BODY: [Code; 7] = [
     Code::INVALID_QUERY,
     Code::INVALID_FIELD,
     Code::MALFORMED_JSON,

@@ -21,7 +21,7 @@ const KEPT_MAX: usize = 64;
 }))))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
-pub(crate) struct SeenElection {
+pub struct SeenElection {
     /// The term.
     #[cfg_attr(feature = "http", schema(value_type = u64))]
     pub term: Term,

@@ -110,7 +110,7 @@ pub use crate::raft::{
 };
 use any_state::{typed, typed_image};
 pub(crate) use backup::Download;
-pub(crate) use elections::SeenElection;
+pub use elections::SeenElection;
 pub(crate) use error::SkipError;
 pub use error::{
     BackupError, MemberError, ProposeError, ReadError, RunError, SnapshotError, UpgradeError,

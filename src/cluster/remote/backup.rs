@@ -9,6 +9,7 @@ use hyper::body::{Body, Bytes};
 use super::calls::build;
 use super::{ClientError, Remote};
 use crate::env::{Env, rt};
+use crate::http::cluster::BACKUP;
 
 /// Longest time that a node may send nothing. It first encodes the whole state.
 const SILENCE_LIMIT: Duration = Duration::from_mins(1);
@@ -30,7 +31,7 @@ impl<A, E: Env> Remote<A, E> {
             self.leave(asked);
             ClientError::NoAnswer(format!("{addr}: {error}"))
         };
-        let answer = connection.stream(build(Request::get("/cluster/backup"), Bytes::new())?).await;
+        let answer = connection.stream(build(Request::get(BACKUP.path), Bytes::new())?).await;
         let (head, mut body) = answer.map_err(|error| failed(&error))?.into_parts();
         let (total, mut bytes) = (body.size_hint().exact(), Vec::new());
         // A growing buffer would be in memory twice while it is moved.

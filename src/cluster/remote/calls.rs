@@ -13,6 +13,7 @@ use super::connection::Connection;
 use super::{ClientError, RETRY_PAUSE, Remote};
 use crate::env::{Env, rt};
 use crate::http::idempotency::{IDEMPOTENCY_KEY, RETRY_AGE};
+use crate::http::operation::{Call, Input, NoBody, Output};
 
 /// A change that may have taken effect is retried for at most this long. Later, the nodes could
 /// have forgotten its key, and would apply it again.
@@ -49,28 +50,49 @@ impl<A, E: Env> Remote<A, E> {
         path: &str,
         body: &impl Serialize,
     ) -> Result<T, ClientError> {
-        let head = Request::post(path).header(IDEMPOTENCY_KEY, rt::random_uuid::<E>().to_string());
+        let head = Self::keyed(Request::post(path));
         from_json(&self.call(&build(head, to_json(body)?)?, Kind::Command).await?)
     }
 
-    /// Sends a POST request. Without a `key`, the request must be safe to retry.
+    /// Sends a POST request with a new idempotency key.
     #[doc(hidden)]
     pub async fn post<T: DeserializeOwned>(
         &self,
         path: &str,
         body: &impl Serialize,
-        key: Option<String>,
     ) -> Result<T, ClientError> {
-        let request = Request::post(path);
-        let request = match key {
-            Some(key) => request.header(IDEMPOTENCY_KEY, key),
-            None => request,
-        };
-        self.ask(request, to_json(body)?).await
+        self.ask(Self::keyed(Request::post(path)), to_json(body)?).await
+    }
+
+    /// Calls an operation that needs no body.
+    #[doc(hidden)]
+    pub async fn request<I: Input<Body = NoBody>, O: Output<Value: DeserializeOwned>>(
+        &self,
+        call: impl Into<Call<I, O>>,
+    ) -> Result<O::Value, ClientError> {
+        self.request_with(call, &NoBody {}).await
+    }
+
+    /// Calls an operation.
+    #[doc(hidden)]
+    pub async fn request_with<I: Input<Body: Serialize>, O: Output<Value: DeserializeOwned>>(
+        &self,
+        call: impl Into<Call<I, O>>,
+        body: &I::Body,
+    ) -> Result<O::Value, ClientError> {
+        let call = call.into();
+        let head = Request::builder().method(call.operation.method).uri(call.to_string());
+        let head = if call.operation.is_keyed { Self::keyed(head) } else { head };
+        let has_body = call.operation.method == Method::POST;
+        self.ask(head, if has_body { to_json(body)? } else { Bytes::new() }).await
+    }
+
+    fn keyed(head: Builder) -> Builder {
+        head.header(IDEMPOTENCY_KEY, rt::random_uuid::<E>().to_string())
     }
 
     /// Sends a request that is safe to retry, and reads the answer as a `T`.
-    pub(crate) async fn ask<T: DeserializeOwned>(
+    async fn ask<T: DeserializeOwned>(
         &self,
         mut request: Builder,
         body: Bytes,

@@ -13,6 +13,7 @@ use uuid::Uuid;
 use super::connection::Connection;
 use super::{ClientError, Remote, address};
 use crate::env::{Env, rt};
+use crate::http::cluster::CLUSTER;
 
 /// A node lists the members without asking the leader.
 const INQUIRY_LIMIT: Duration = Duration::from_secs(1);
@@ -37,7 +38,7 @@ struct Member {
 impl Status {
     async fn ask<E: Env>(connection: &mut Connection<E>) -> Result<Self, ClientError> {
         let mut request = Request::new(Bytes::new());
-        *request.uri_mut() = hyper::Uri::from_static("/cluster");
+        *request.uri_mut() = hyper::Uri::from_static(CLUSTER.path);
         let answer = connection.send(request).await;
         let addr = connection.addr();
         let answer = answer.map_err(|error| error.of_request(addr, false))?;

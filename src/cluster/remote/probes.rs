@@ -8,6 +8,7 @@ use hyper::body::Bytes;
 use super::Remote;
 use super::calls::build;
 use crate::env::{Env, rt};
+use crate::http::cluster::HEALTHZ;
 
 /// A node is probed after this long without an event or an answer.
 const PROBE_PAUSE: Duration = Duration::from_secs(1);
@@ -31,7 +32,7 @@ impl<A, E: Env> Remote<A, E> {
         let mut connection = self.new_connection().1.with_limit(PROBE_LIMIT);
         let silent = async move {
             rt::sleep::<E>(pause).await;
-            while let Ok(probe) = build(Request::get("/healthz"), Bytes::new())
+            while let Ok(probe) = build(Request::get(HEALTHZ.path), Bytes::new())
                 && connection.send(probe).await.is_ok()
             {
                 rt::sleep::<E>(pause).await;

@@ -24,6 +24,7 @@ mod job;
 mod kafka;
 mod migration;
 mod overview;
+mod page;
 mod partition;
 mod repair;
 mod replicas;
@@ -53,6 +54,7 @@ pub use self::overview::{
     Health, HealthWarning, KafkaProblem, MovePlan, PLANNED_MAX, PlanTotal, PlannedLoad,
     PlannedMove, StuckPartition,
 };
+pub use self::page::Page;
 pub use self::partition::{
     AlterPartitionRequest, CreatePartitionRequest, ELECTIONS_MAX, ElectLeadersRequest,
     ElectionType, PartitionName, ReassignPartitionRequest,

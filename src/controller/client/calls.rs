@@ -1,11 +1,11 @@
-//! A method for each endpoint.
+//! The calls about brokers, topics, partitions and settings.
 
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use yakt_cluster::env::Env;
 use yakt_metadata::{
-    BrokerRef, ConfigRecord, ConfigResource, DelegationToken, FeatureLevelRecord, PartitionId,
-    PartitionRecord, ProducerIdBlockRecord, ProducerIdsRecord, RegisterBrokerRecord,
+    BrokerId, BrokerRef, ConfigRecord, ConfigResource, DelegationToken, FeatureLevelRecord,
+    PartitionId, PartitionRecord, ProducerIdBlockRecord, ProducerIdsRecord, RegisterBrokerRecord,
     RegistrationChangeBrokerRecord, RemoveTopicRecord, ResourceName, ResourceType, Stamped,
     TopicName, TopicRecord, Uuid,
 };
@@ -17,6 +17,9 @@ use crate::api::{
     FeatureDescription, HeartbeatAnswer, HeartbeatRequest, KafkaStatus, ReassignPartitionRequest,
     RegisterBrokerRequest, RegisterProducerRequest, ScramUser, UpdateBrokerRequest,
     UpdateFeatureRequest,
+};
+use crate::http::{
+    brokers, configs, features, kafka, partitions, producers, scram, sessions, topics,
 };
 
 /// The error code of a topic that does not exist.
@@ -36,24 +39,6 @@ pub struct TopicDescription {
     pub partitions: Vec<Stamped<PartitionRecord>>,
 }
 
-/// A page of a list.
-#[derive(Deserialize)]
-pub(super) struct Page {
-    pub(super) records: Lists,
-    #[serde(default)]
-    pub(super) next: Value,
-}
-
-#[derive(Deserialize)]
-pub(super) struct Lists {
-    #[serde(default, rename = "RegisterBrokerRecord")]
-    brokers: Vec<Stamped<RegisterBrokerRecord>>,
-    #[serde(default, rename = "TopicRecord")]
-    pub(super) topics: Vec<Stamped<TopicRecord>>,
-    #[serde(default, rename = "PartitionRecord")]
-    pub(super) partitions: Vec<Stamped<PartitionRecord>>,
-}
-
 /// Converts an error with this `code` to `Ok(None)`.
 pub(super) fn optional<T>(
     answer: Result<T, ClientError>,
@@ -66,50 +51,9 @@ pub(super) fn optional<T>(
     }
 }
 
-macro_rules! changes {
-    ($($(#[doc = $doc:literal])+ $name:ident: $path:literal, $request:ty => $record:ty;)+) => {
-        /// Changes. A call returns after a majority of the nodes has the change on disk.
-        impl<E: Env> Client<E> {
-            $(
-                $(#[doc = $doc])+
-                ///
-                /// # Errors
-                ///
-                /// See [`ClientError`].
-                pub async fn $name(&self, request: &$request) -> Answer<$record> {
-                    self.change($path, request).await
-                }
-            )+
-        }
-    };
-}
-
-changes! {
-    /// Registers a broker. [`BrokerSession`](super::BrokerSession) also sends its heartbeats.
-    register_broker: "/register_broker", RegisterBrokerRequest => RegisterBrokerRecord;
-    /// Changes a broker.
-    update_broker: "/update_broker", UpdateBrokerRequest => RegistrationChangeBrokerRecord;
-    /// Creates a topic. With `validate_only`, only checks whether this would succeed.
-    create_topic: "/create_topic", CreateTopicRequest => TopicRecord;
-    /// Adds partitions to a topic. Returns the first new one.
-    create_partitions: "/create_partitions", CreatePartitionsRequest => PartitionRecord;
-    /// Creates one partition.
-    create_partition: "/create_partition", CreatePartitionRequest => PartitionRecord;
-    /// Changes the ISR of a partition, on behalf of its leader.
-    alter_partition: "/alter_partition", AlterPartitionRequest => PartitionRecord;
-    /// Elects leaders of partitions. Returns the first partition that changed.
-    elect_leaders: "/elect_leaders", ElectLeadersRequest => PartitionRecord;
-    /// Moves a partition to other brokers, or cancels such a move.
-    reassign_partition: "/reassign_partition", ReassignPartitionRequest => PartitionRecord;
-    /// Changes configs of a topic or broker. Returns the first config record.
-    alter_configs: "/alter_configs", AlterConfigsRequest => ConfigRecord;
-    /// Sets the level of a feature.
-    update_feature: "/update_feature", UpdateFeatureRequest => FeatureLevelRecord;
-    /// Issues a producer id.
-    register_producer: "/register_producer", RegisterProducerRequest => ProducerIdsRecord;
-    /// Issues a block of producer ids.
-    allocate_producer_ids: "/allocate_producer_ids", AllocateProducerIdsRequest
-        => ProducerIdBlockRecord;
+/// Such as `1,2,3`.
+pub(super) fn joined(ids: &[BrokerId]) -> String {
+    ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
 }
 
 /// The text for the topic `name` where a node also takes a UUID.
@@ -117,80 +61,141 @@ pub(super) fn by_name(name: &TopicName) -> String {
     if Uuid::try_parse(name.as_str()).is_ok() { format!("name:{name}") } else { name.to_string() }
 }
 
-/// Deletions and heartbeats.
+/// Changes. A call returns after a majority of the nodes has the change on disk.
 impl<E: Env> Client<E> {
+    /// Registers a broker. [`BrokerSession`](super::BrokerSession) also sends its heartbeats.
+    pub async fn register_broker(
+        &self,
+        request: &RegisterBrokerRequest,
+    ) -> Answer<RegisterBrokerRecord> {
+        self.request_with(brokers::REGISTER_BROKER, request).await
+    }
+
+    /// Changes a broker.
+    pub async fn update_broker(
+        &self,
+        request: &UpdateBrokerRequest,
+    ) -> Answer<RegistrationChangeBrokerRecord> {
+        self.request_with(brokers::UPDATE_BROKER, request).await
+    }
+
+    /// Creates a topic. With `validate_only`, only checks whether this would succeed.
+    pub async fn create_topic(&self, request: &CreateTopicRequest) -> Answer<TopicRecord> {
+        self.request_with(topics::CREATE_TOPIC, request).await
+    }
+
+    /// Adds partitions to a topic. Returns the first new one.
+    pub async fn create_partitions(
+        &self,
+        request: &CreatePartitionsRequest,
+    ) -> Answer<PartitionRecord> {
+        self.request_with(topics::CREATE_PARTITIONS, request).await
+    }
+
+    /// Creates one partition.
+    pub async fn create_partition(
+        &self,
+        request: &CreatePartitionRequest,
+    ) -> Answer<PartitionRecord> {
+        self.request_with(partitions::CREATE_PARTITION, request).await
+    }
+
+    /// Changes the ISR of a partition, on behalf of its leader.
+    pub async fn alter_partition(
+        &self,
+        request: &AlterPartitionRequest,
+    ) -> Answer<PartitionRecord> {
+        self.request_with(partitions::ALTER_PARTITION, request).await
+    }
+
+    /// Elects leaders of partitions. Returns the first partition that changed.
+    pub async fn elect_leaders(&self, request: &ElectLeadersRequest) -> Answer<PartitionRecord> {
+        self.request_with(partitions::ELECT_LEADERS, request).await
+    }
+
+    /// Moves a partition to other brokers, or cancels such a move.
+    pub async fn reassign_partition(
+        &self,
+        request: &ReassignPartitionRequest,
+    ) -> Answer<PartitionRecord> {
+        let ReassignPartitionRequest { topic, partition_id, replicas } = request.clone();
+        let body = partitions::ReassignBody { topic, partition_id, replicas, force: None };
+        self.request_with(partitions::REASSIGN_PARTITION, &body).await
+    }
+
+    /// Changes configs of a topic or broker. Returns the first config record.
+    pub async fn alter_configs(&self, request: &AlterConfigsRequest) -> Answer<ConfigRecord> {
+        self.request_with(configs::ALTER_CONFIGS, request).await
+    }
+
+    /// Sets the level of a feature.
+    pub async fn update_feature(
+        &self,
+        request: &UpdateFeatureRequest,
+    ) -> Answer<FeatureLevelRecord> {
+        self.request_with(features::UPDATE_FEATURE, request).await
+    }
+
+    /// Issues a producer id.
+    pub async fn register_producer(
+        &self,
+        request: &RegisterProducerRequest,
+    ) -> Answer<ProducerIdsRecord> {
+        self.request_with(producers::REGISTER_PRODUCER, request).await
+    }
+
+    /// Issues a block of producer ids.
+    pub async fn allocate_producer_ids(
+        &self,
+        request: &AllocateProducerIdsRequest,
+    ) -> Answer<ProducerIdBlockRecord> {
+        self.request_with(producers::ALLOCATE_PRODUCER_IDS, request).await
+    }
+
     /// Unregisters a broker permanently.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn unregister_broker(
         &self,
         broker: BrokerRef,
     ) -> Answer<RegistrationChangeBrokerRecord> {
-        self.change(&format!("/unregister_broker/{broker}"), &json!({})).await
+        self.request(brokers::UNREGISTER_BROKER.at(broker)).await
     }
 
     /// Deletes a topic with its partitions and configs.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn delete_topic(&self, name: &TopicName) -> Answer<RemoveTopicRecord> {
-        self.change(&format!("/delete_topic/{}", by_name(name)), &json!({})).await
+        self.request(topics::DELETE_TOPIC.at(by_name(name))).await
     }
 
     /// Renews the session of a broker.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn heartbeat(
         &self,
         request: &HeartbeatRequest,
     ) -> Result<HeartbeatAnswer, ClientError> {
-        self.remote.post("/broker_heartbeat", request, None).await
+        self.request_with(sessions::BROKER_HEARTBEAT, request).await
     }
 }
 
 /// Reads. They are linearizable, except [`with_stale_reads`](Self::with_stale_reads).
 impl<E: Env> Client<E> {
     /// The brokers whose status is `ALIVE`, sorted by id.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn active_brokers(&self) -> Result<Vec<Stamped<RegisterBrokerRecord>>, ClientError> {
-        Ok(self.get::<Page>("/get_active_brokers").await?.records.brokers)
+        Ok(self.request(brokers::GET_ACTIVE_BROKERS).await?.records.brokers)
     }
 
     /// All brokers except unregistered ones, sorted by id.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn brokers(&self) -> Result<Vec<Stamped<RegisterBrokerRecord>>, ClientError> {
-        Ok(self.get::<Page>("/get_brokers").await?.records.brokers)
+        Ok(self.request(brokers::GET_BROKERS).await?.records.brokers)
     }
 
     /// A broker, even an unregistered one.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn broker(
         &self,
         broker: BrokerRef,
     ) -> Result<Option<Stamped<RegisterBrokerRecord>>, ClientError> {
-        optional(self.get(&format!("/get_broker_by_id/{broker}")).await, UNKNOWN_BROKER)
+        optional(self.request(brokers::GET_BROKER_BY_ID.at(broker)).await, UNKNOWN_BROKER)
     }
 
     /// The topics whose names begin with `prefix`, sorted by name. Sends one request per 1,000
     /// topics.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn topics(&self, prefix: &str) -> Result<Vec<Stamped<TopicRecord>>, ClientError> {
         // Topic names contain only these characters. Any other character cannot match, and might
         // need URL encoding.
@@ -200,8 +205,8 @@ impl<E: Env> Client<E> {
         }
         let (mut topics, mut after) = (Vec::new(), String::new());
         loop {
-            let page: Page =
-                self.get(&format!("/get_topics?prefix={prefix}&after={after}")).await?;
+            let query = format!("prefix={prefix}&after={after}");
+            let page = self.request(topics::GET_TOPICS.with_query(query)).await?;
             topics.extend(page.records.topics);
             match page.next {
                 Value::String(next) => after = next,
@@ -211,10 +216,6 @@ impl<E: Env> Client<E> {
     }
 
     /// A topic with all its partitions. Sends one request per 1,000 partitions.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn describe_topic(
         &self,
         name: &TopicName,
@@ -222,8 +223,9 @@ impl<E: Env> Client<E> {
         let (mut partitions, mut first) = (Vec::new(), PartitionId::MIN);
         let mut asked = by_name(name);
         loop {
-            let page = self.get(&format!("/describe_topic/{asked}?first={first}")).await;
-            let Some(page): Option<Page> = optional(page, UNKNOWN_TOPIC)? else { return Ok(None) };
+            let call = topics::DESCRIBE_TOPIC.at(&asked).with_query(format!("first={first}"));
+            let page = self.request(call).await;
+            let Some(page) = optional(page, UNKNOWN_TOPIC)? else { return Ok(None) };
             let Some(topic) = page.records.topics.into_iter().next() else { return Ok(None) };
             partitions.extend(page.records.partitions);
             let Ok(next) = serde_json::from_value(page.next) else {
@@ -235,80 +237,44 @@ impl<E: Env> Client<E> {
     }
 
     /// The partitions that are being moved.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn reassignments(&self) -> Result<Vec<Stamped<PartitionRecord>>, ClientError> {
-        Ok(self.get::<Page>("/get_reassignments").await?.records.partitions)
+        Ok(self.request(partitions::GET_REASSIGNMENTS).await?.records.partitions)
     }
 
     /// The features and their levels.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn features(&self) -> Result<Vec<FeatureDescription>, ClientError> {
-        #[derive(Deserialize)]
-        struct Features {
-            features: Vec<FeatureDescription>,
-        }
-        Ok(self.get::<Features>("/get_features").await?.features)
+        Ok(self.request(features::GET_FEATURES).await?.features)
     }
 
     /// Whether and how the cluster serves Kafka's brokers.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn kafka_status(&self) -> Result<KafkaStatus, ClientError> {
-        self.get("/describe_kafka").await
+        self.request(kafka::DESCRIBE_KAFKA).await
     }
 
     /// Turns Kafka mode on for good.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn enable_kafka(&self) -> Answer<FeatureLevelRecord> {
-        self.change("/enable_kafka", &json!({})).await
+        self.request(kafka::ENABLE_KAFKA).await
     }
 
     /// Kafka's SCRAM users, by name.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn scram_users(&self) -> Result<Vec<ScramUser>, ClientError> {
-        self.get("/get_scram_users").await
+        self.request(scram::GET_SCRAM_USERS).await
     }
 
     /// Kafka's delegation tokens, without their passwords.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn delegation_tokens(&self) -> Result<Vec<DelegationToken>, ClientError> {
-        self.get("/get_delegation_tokens").await
+        self.request(kafka::GET_DELEGATION_TOKENS).await
     }
 
     /// Sets or deletes the password of a SCRAM user.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn alter_scram_user(
         &self,
         request: &AlterScramUserRequest,
     ) -> Result<(), ClientError> {
-        self.change("/alter_scram_user", request).await
+        self.request_with(scram::ALTER_SCRAM_USER, request).await
     }
 
     /// The configs of a topic or broker, as JSON: see `/docs`.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn describe_configs(
         &self,
         resource: ConfigResource,
@@ -323,6 +289,7 @@ impl<E: Env> Client<E> {
             ResourceType::Broker => "BROKER",
         };
         let query = format!("resourceType={resource_type}&resourceName={resource_name}");
-        Ok(self.get::<Configs>(&format!("/describe_configs?{query}")).await?.configs)
+        let target = configs::DESCRIBE_CONFIGS.with_query(query).to_string();
+        Ok(self.get::<Configs>(&target).await?.configs)
     }
 }

@@ -4,8 +4,9 @@ use yakt_cluster::env::Env;
 use yakt_metadata::{HistoryPage, HistoryQuery};
 
 use super::{Client, ClientError};
+use crate::http::history;
 
-fn path(query: &HistoryQuery) -> String {
+fn encoded(query: &HistoryQuery) -> String {
     let HistoryQuery { kind, name, action, caller, since, until, before, after, routine, limit } =
         query.clone();
     let pairs = [
@@ -21,17 +22,12 @@ fn path(query: &HistoryQuery) -> String {
         ("limit", limit.map(|it| it.to_string())),
     ];
     let given = pairs.into_iter().filter_map(|(name, value)| Some((name, value?)));
-    let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish();
-    format!("/get_history?{query}")
+    form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
 }
 
 impl<E: Env> Client<E> {
     /// One page of the latest changes, with their callers and the former values.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn history(&self, query: &HistoryQuery) -> Result<HistoryPage, ClientError> {
-        self.get(&path(query)).await
+        self.request(history::GET_HISTORY.with_query(encoded(query))).await
     }
 }

@@ -1,6 +1,6 @@
 //! A client of the metadata's HTTP API, for any [`Env`].
 //!
-//! [`Client`] has a method for each endpoint. It asks one node of a cluster, and another one if
+//! [`Client`] has methods for the endpoints. It asks one node of a cluster, and another one if
 //! that node does not answer. Every change has an idempotency key, so a retry does not apply it
 //! twice.
 //!
@@ -33,7 +33,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use yakt_cluster::env::{Env, rt};
+use yakt_cluster::env::Env;
 use yakt_cluster::remote::Remote;
 
 mod broker_session;
@@ -125,7 +125,7 @@ impl<E: Env> Client<E> {
         path: &str,
         body: &impl Serialize,
     ) -> Result<T, ClientError> {
-        self.remote.post(path, body, Some(rt::random_uuid::<E>().to_string())).await
+        self.remote.post(path, body).await
     }
 }
 

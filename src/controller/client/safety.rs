@@ -6,10 +6,12 @@ use std::time::Duration;
 use yakt_cluster::env::{Env, rt};
 use yakt_metadata::{BrokerId, ElectionRule, GuardRails, GuardRailsChange};
 
+use super::calls::joined;
 use super::{Client, ClientError};
 use crate::api::{
     AlterElectionRuleRequest, DismissBrokerRequest, ROLL_CALL_LIMIT, StopAnswer, StopQuestion,
 };
+use crate::http::{guard_rails, risks, stop};
 
 /// Pause before the question is repeated.
 const QUESTION_PAUSE: Duration = Duration::from_secs(1);
@@ -17,15 +19,11 @@ const QUESTION_PAUSE: Duration = Duration::from_secs(1);
 impl<E: Env> Client<E> {
     /// Whether some brokers can stop, so that no partition goes offline or refuses writes. A yes waits
     /// for the other brokers' heartbeats, so the call's limit is 20 s longer than usual.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn can_stop(&self, question: &StopQuestion) -> Result<StopAnswer, ClientError> {
-        let ids: Vec<_> = question.brokers.iter().map(ToString::to_string).collect();
-        let (ids, accepts) = (ids.join(","), question.accept_unavoidable);
-        let path = format!("/can_stop_brokers?brokers={ids}&acceptUnavoidable={accepts}");
-        self.remote.clone().waiting_longer(ROLL_CALL_LIMIT).get(&path).await
+        let call = stop::CAN_STOP_BROKERS
+            .with_query(format!("brokers={}", joined(&question.brokers)))
+            .with_query(format!("acceptUnavoidable={}", question.accept_unavoidable));
+        self.remote.clone().waiting_longer(ROLL_CALL_LIMIT).request(call).await
     }
 
     /// Repeats [`can_stop`](Self::can_stop) until the answer is yes, until waiting cannot help, or until
@@ -45,7 +43,7 @@ impl<E: Env> Client<E> {
     ///
     /// # Errors
     ///
-    /// See [`ClientError`]. After the first answer, the wait outlasts an outage of the nodes.
+    /// After the first answer, the wait outlasts an outage of the nodes.
     pub async fn wait_until_can_stop(
         &self,
         question: &StopQuestion,
@@ -69,38 +67,22 @@ impl<E: Env> Client<E> {
     }
 
     /// The limits for changes of topics.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn guard_rails(&self) -> Result<GuardRails, ClientError> {
-        self.get("/describe_guard_rails").await
+        self.request(guard_rails::DESCRIBE_GUARD_RAILS).await
     }
 
     /// Changes the limits for changes of topics.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn alter_guard_rails(&self, change: &GuardRailsChange) -> Result<(), ClientError> {
-        self.change("/alter_guard_rails", change).await
+        self.request_with(guard_rails::ALTER_GUARD_RAILS, change).await
     }
 
     /// Chooses the rule for elections after crashes.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn alter_election_rule(&self, rule: ElectionRule) -> Result<(), ClientError> {
-        self.change("/alter_election_rule", &AlterElectionRuleRequest { rule }).await
+        self.request_with(risks::ALTER_ELECTION_RULE, &AlterElectionRuleRequest { rule }).await
     }
 
     /// Gives up the changes that a broker has, and that the nodes have lost.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn dismiss_broker(&self, broker_id: BrokerId) -> Result<(), ClientError> {
-        self.change("/dismiss_broker", &DismissBrokerRequest { broker_id }).await
+        self.request_with(risks::DISMISS_BROKER, &DismissBrokerRequest { broker_id }).await
     }
 }

@@ -15,6 +15,7 @@ use yakt_cluster::remote::{Asked, RETRY_PAUSE, Remote, build};
 use yakt_metadata::{Record, RecordOffset};
 
 use super::{Client, ClientError, Connection};
+use crate::http::watch::WATCH;
 
 /// The watch reconnects if its node sends nothing for this long. A healthy node sends an event at
 /// least every 15 s. This limit is seldom reached: if the client's other requests have to move to
@@ -253,7 +254,7 @@ impl<E: Env> Watch<E> {
 
     /// Asks a node for the records from the present offset on.
     async fn connect(&self, connection: Connection<E>) -> Result<Incoming, ClientError> {
-        let path = format!("/watch/{}?{}", self.offset, self.query());
+        let path = WATCH.at(self.offset).with_query(self.query()).to_string();
         let silent = ClientError::NoAnswer(format!("{}: the node is silent", connection.addr()));
         let events = connection.events(build(Request::get(path), Bytes::new())?);
         self.client.unless_silent(events).await.unwrap_or(Err(silent))

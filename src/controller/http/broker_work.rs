@@ -4,10 +4,11 @@ use axum::Json;
 use axum::extract::State;
 use serde::Serialize;
 use utoipa::ToSchema;
+use yakt_base::access::Need;
 use yakt_base::machine::Timestamp;
 use yakt_cluster::env::Env;
 use yakt_cluster::http::Problem;
-use yakt_cluster::http::description::refusals;
+use yakt_cluster::http::operation::{Api, Operation, Route};
 use yakt_metadata::BrokerId;
 
 use super::extract::{Consistency, Query};
@@ -15,8 +16,8 @@ use super::problems::of_read;
 use super::schema::READ;
 use crate::service::Service;
 
-refusals! {
-    DescribeRefusals: READ;
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(DESCRIBE_BROKERS, describe::<E>);
 }
 
 /// The load on the brokers that are not closed.
@@ -25,7 +26,7 @@ refusals! {
     "offset": 1_766_016_000.25,
     "brokers": [{ "brokerId": 1, "leads": 12, "inSync": 36, "silentMs": 840 }]
 })))]
-pub(super) struct BrokerWork {
+pub struct BrokerWork {
     /// The cluster time of the answer.
     offset: Timestamp,
     /// The brokers, by id.
@@ -53,19 +54,20 @@ pub(super) struct Work {
     cordoned: bool,
 }
 
-/// Describe the load on the brokers
-///
-/// This shows how many partitions each broker leads, and when its last heartbeat arrived. With
-/// `consistency=stale`, `silentMs` is `null` if no leader can be reached.
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/describe_brokers",
-    operation_id = "describeBrokers",
-    tag = "brokers",
-    params(Consistency),
-    responses((status = 200, description = "The brokers.", body = BrokerWork), DescribeRefusals)
-))]
-pub(super) async fn describe<E: Env>(
+pub const DESCRIBE_BROKERS: Operation<Query<Consistency>, Json<BrokerWork>> =
+    Operation::new(Route {
+        path: "/describe_brokers",
+        role: Need::Read,
+        tag: "brokers",
+        summary: "Describe the load on the brokers",
+        details: "\
+    This shows how many partitions each broker leads, and when its last heartbeat arrived. With
+    `consistency=stale`, `silentMs` is `null` if no leader can be reached.",
+        answer: "The brokers.",
+        ..READ
+    });
+
+async fn describe<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,
 ) -> Result<Json<BrokerWork>, Problem> {

@@ -1,16 +1,21 @@
 //! The endpoints about brokers.
 
+use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{Method, StatusCode};
 use axum::response::Response;
+use yakt_base::access::Need;
 use yakt_cluster::env::Env;
+use yakt_cluster::http::Problem;
 use yakt_cluster::http::access::Principal;
-use yakt_cluster::http::description::{BODY, refusals};
 use yakt_cluster::http::fields::names_of;
-use yakt_cluster::http::validation::WITHOUT_BODY;
-use yakt_cluster::http::{Code, Problem};
+use yakt_cluster::http::operation::{Api, Operation, Route};
+use yakt_metadata::RejectionCode::{
+    BrokerClosed, DuplicateBroker, DuplicateUuid, HarmsKafka, IllegalStatus, InvalidRegistration,
+    StaleEpoch, UnknownBroker, UnsupportedVersion,
+};
 use yakt_metadata::{
-    BrokerRef, Fields, RegisterBrokerRecord, RegistrationChangeBrokerRecord, RejectionCode,
+    BrokerRef, Fields, RegisterBrokerRecord, RegistrationChangeBrokerRecord, Stamped,
 };
 
 use super::answer::answer;
@@ -18,41 +23,20 @@ use super::extract::{BrokerPath, Consistency, Query};
 use super::owner::check_owner;
 use super::pages::Pages;
 use super::placeholder::ServerField;
-use super::problems::WRONG_RECORD;
 use super::problems::code_of;
 use super::record::{Body, RecordRequest};
-use super::schema::{
-    ActiveBrokers, BrokerEnvelope, BrokerList, READ, RegistrationChangeEnvelope, WRITE, rejections,
-};
-use super::write::{Bare, WriteParams, changed, creation, replied};
+use super::schema::{ActiveBrokers, BrokerList, READ, WRITE};
+use super::write::{Bare, changed, creation, replied};
 use crate::api::{RegisterBrokerRequest, UpdateBrokerRequest};
 use crate::service::Service;
 
-refusals! {
-    RegisterRefusals: BODY, [WRONG_RECORD], WRITE,
-        rejections([
-            RejectionCode::DuplicateBroker,
-            RejectionCode::DuplicateUuid,
-            RejectionCode::InvalidRegistration,
-            RejectionCode::UnsupportedVersion,
-            RejectionCode::HarmsKafka,
-        ]);
-    UpdateRefusals: BODY, [WRONG_RECORD], WRITE,
-        rejections([
-            RejectionCode::UnknownBroker,
-            RejectionCode::BrokerClosed,
-            RejectionCode::StaleEpoch,
-            RejectionCode::IllegalStatus,
-            RejectionCode::HarmsKafka,
-        ]);
-    UnregisterRefusals: [Code::INVALID_PATH], WITHOUT_BODY, WRITE,
-        rejections([
-            RejectionCode::UnknownBroker,
-            RejectionCode::BrokerClosed,
-            RejectionCode::HarmsKafka,
-        ]);
-    ActiveRefusals: READ;
-    ByIdRefusals: READ, [Code::INVALID_PATH], rejections([RejectionCode::UnknownBroker]);
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(REGISTER_BROKER, register::<E>);
+    api.add(UPDATE_BROKER, update::<E>);
+    api.add(UNREGISTER_BROKER, unregister::<E>);
+    api.add(GET_ACTIVE_BROKERS, active::<E>);
+    api.add(GET_BROKERS, list::<E>);
+    api.add(GET_BROKER_BY_ID, by_id::<E>);
 }
 
 impl RecordRequest for RegisterBrokerRequest {
@@ -61,29 +45,34 @@ impl RecordRequest for RegisterBrokerRequest {
         &[("internalUUID", ServerField::Uuid)];
 }
 
-type RegistrationBody = Body<RegisterBrokerRequest>;
+pub const REGISTER_BROKER: Operation<
+    Body<RegisterBrokerRequest>,
+    Json<Stamped<RegisterBrokerRecord>>,
+> = Operation::new(Route {
+    path: "/register_broker",
+    role: Need::Broker,
+    tag: "brokers",
+    summary: "Register a broker",
+    details: "\
+    The broker is ALIVE immediately. With `sessionTimeoutMs`, it is FENCED until its first
+    heartbeat. If the same broker id still has a session, the registration is refused until the
+    session is over.",
+    status: 201,
+    answer: "The record. A majority has it on disk.",
+    refusals: &[
+        code_of(InvalidRegistration),
+        code_of(DuplicateBroker),
+        code_of(DuplicateUuid),
+        code_of(UnsupportedVersion),
+        code_of(HarmsKafka),
+    ],
+    ..WRITE
+});
 
-/// Register a broker
-///
-/// The broker is ALIVE immediately. With `sessionTimeoutMs`, it is FENCED until its first
-/// heartbeat. If the same broker id still has a session, the registration is refused until the
-/// session is over.
-#[cfg_attr(test, utoipa::path(
-    post,
-    path = "/register_broker",
-    operation_id = "registerBroker",
-    tag = "brokers",
-    params(WriteParams),
-    request_body = inline(RegistrationBody),
-    responses(
-        (status = 201, description = "The record. A majority has it on disk.", body = BrokerEnvelope),
-        RegisterRefusals,
-    )
-))]
-pub(super) async fn register<E: Env>(
+async fn register<E: Env>(
     State(service): State<Service<E>>,
     caller: Principal,
-    Body(request, options): RegistrationBody,
+    Body(request, options): Body<RegisterBrokerRequest>,
 ) -> Result<Response, Problem> {
     check_owner(&service, &caller, request.broker_id).await?;
     let status = creation(&options);
@@ -104,31 +93,31 @@ impl RecordRequest for UpdateBrokerRequest {
     }
 }
 
-type UpdateBody = Body<UpdateBrokerRequest>;
+pub const UPDATE_BROKER: Operation<
+    Body<UpdateBrokerRequest>,
+    Json<Stamped<RegistrationChangeBrokerRecord>>,
+> = Operation::new(Route {
+    path: "/update_broker",
+    alias: Some((&Method::PUT, "putBroker")),
+    role: Need::Broker,
+    tag: "brokers",
+    summary: "Change a broker",
+    details: "Appends a `RegistrationChangeBrokerRecord`, and raises the broker's epoch by one.",
+    answer: "The record. A majority has it on disk.",
+    refusals: &[
+        code_of(UnknownBroker),
+        code_of(BrokerClosed),
+        code_of(StaleEpoch),
+        code_of(IllegalStatus),
+        code_of(HarmsKafka),
+    ],
+    ..WRITE
+});
 
-/// Change a broker
-///
-/// Appends a `RegistrationChangeBrokerRecord`, and raises the broker's epoch by one.
-#[cfg_attr(test, utoipa::path(
-    method(post, put),
-    path = "/update_broker",
-    operation_id = "updateBroker",
-    tag = "brokers",
-    params(WriteParams),
-    request_body = inline(UpdateBody),
-    responses(
-        (
-            status = 200,
-            description = "The record. A majority has it on disk.",
-            body = RegistrationChangeEnvelope
-        ),
-        UpdateRefusals,
-    )
-))]
-pub(super) async fn update<E: Env>(
+async fn update<E: Env>(
     State(service): State<Service<E>>,
     caller: Principal,
-    Body(request, options): UpdateBody,
+    Body(request, options): Body<UpdateBrokerRequest>,
 ) -> Result<Response, Problem> {
     if let Some(broker) = request.broker_id.or(request.uuid.map(BrokerRef::Uuid)) {
         check_owner(&service, &caller, broker).await?;
@@ -136,26 +125,26 @@ pub(super) async fn update<E: Env>(
     changed(service.update_broker(request, options).await?)
 }
 
-/// Unregister a broker
-///
-/// The broker becomes CLOSED permanently. It leaves the current snapshot and the ISRs, and stays in
-/// the complete snapshot. Its id may be registered again.
-#[cfg_attr(test, utoipa::path(
-    method(delete, post),
-    path = "/unregister_broker/{broker_id}",
-    operation_id = "unregisterBroker",
-    tag = "brokers",
-    params(("broker_id" = BrokerRef, Path, description = "The broker to close."), WriteParams),
-    responses(
-        (
-            status = 200,
-            description = "The record. A majority has it on disk.",
-            body = RegistrationChangeEnvelope
-        ),
-        UnregisterRefusals,
-    )
-))]
-pub(super) async fn unregister<E: Env>(
+pub const UNREGISTER_BROKER: Operation<
+    (BrokerPath, Bare),
+    Json<Stamped<RegistrationChangeBrokerRecord>>,
+> = Operation::new(Route {
+    path: "/unregister_broker/{broker_id}",
+    parameter: "The broker to close.",
+    id: "postUnregisterBroker",
+    alias: Some((&Method::DELETE, "unregisterBroker")),
+    role: Need::Broker,
+    tag: "brokers",
+    summary: "Unregister a broker",
+    details: "\
+    The broker becomes CLOSED permanently. It leaves the current snapshot and the ISRs, and stays in
+    the complete snapshot. Its id may be registered again.",
+    answer: "The record. A majority has it on disk.",
+    refusals: &[code_of(UnknownBroker), code_of(BrokerClosed), code_of(HarmsKafka)],
+    ..WRITE
+});
+
+async fn unregister<E: Env>(
     State(service): State<Service<E>>,
     caller: Principal,
     BrokerPath(broker): BrokerPath,
@@ -165,19 +154,17 @@ pub(super) async fn unregister<E: Env>(
     changed(service.unregister_broker(broker, options).await?)
 }
 
-/// List the brokers whose status is ALIVE
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/get_active_brokers",
-    operation_id = "getActiveBrokers",
-    tag = "brokers",
-    params(Consistency),
-    responses(
-        (status = 200, description = "The brokers, by id.", body = ActiveBrokers),
-        ActiveRefusals,
-    )
-))]
-pub(super) async fn active<E: Env>(
+pub const GET_ACTIVE_BROKERS: Operation<Query<Consistency>, ActiveBrokers> =
+    Operation::new(Route {
+        path: "/get_active_brokers",
+        role: Need::Read,
+        tag: "brokers",
+        summary: "List the brokers whose status is ALIVE",
+        answer: "The brokers, by id.",
+        ..READ
+    });
+
+async fn active<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,
 ) -> Result<Response, Problem> {
@@ -188,19 +175,16 @@ pub(super) async fn active<E: Env>(
     Pages::of_list(offset, name, brokers.into_iter())?.respond(service.queue()).await
 }
 
-/// List all brokers except unregistered ones
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/get_brokers",
-    operation_id = "getBrokers",
-    tag = "brokers",
-    params(Consistency),
-    responses(
-        (status = 200, description = "The brokers, by id.", body = BrokerList),
-        ActiveRefusals,
-    )
-))]
-pub(super) async fn list<E: Env>(
+pub const GET_BROKERS: Operation<Query<Consistency>, BrokerList> = Operation::new(Route {
+    path: "/get_brokers",
+    role: Need::Read,
+    tag: "brokers",
+    summary: "List all brokers except unregistered ones",
+    answer: "The brokers, by id.",
+    ..READ
+});
+
+async fn list<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,
 ) -> Result<Response, Problem> {
@@ -210,16 +194,21 @@ pub(super) async fn list<E: Env>(
     Pages::of_list(offset, name, brokers.into_iter())?.respond(service.queue()).await
 }
 
-/// Read a broker, even an unregistered one
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/get_broker_by_id/{broker_id}",
-    operation_id = "getBrokerById",
-    tag = "brokers",
-    params(("broker_id" = BrokerRef, Path, description = "The broker to read."), Consistency),
-    responses((status = 200, description = "The broker.", body = BrokerEnvelope), ByIdRefusals)
-))]
-pub(super) async fn by_id<E: Env>(
+pub const GET_BROKER_BY_ID: Operation<
+    (BrokerPath, Query<Consistency>),
+    Json<Stamped<RegisterBrokerRecord>>,
+> = Operation::new(Route {
+    path: "/get_broker_by_id/{broker_id}",
+    parameter: "The broker to read.",
+    role: Need::Read,
+    tag: "brokers",
+    summary: "Read a broker, even an unregistered one",
+    answer: "The broker.",
+    refusals: &[code_of(UnknownBroker)],
+    ..READ
+});
+
+async fn by_id<E: Env>(
     State(service): State<Service<E>>,
     BrokerPath(broker): BrokerPath,
     Query(query, ..): Query<Consistency>,
@@ -228,7 +217,7 @@ pub(super) async fn by_id<E: Env>(
     let record = image.state.broker(&broker);
     let record = record.ok_or_else(|| {
         let detail = format!("there is no broker {broker}");
-        Problem::new(code_of(RejectionCode::UnknownBroker), detail)
+        Problem::new(code_of(UnknownBroker), detail)
     })?;
     answer(StatusCode::OK, &image.state.with_cordons(record))
 }

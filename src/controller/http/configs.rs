@@ -10,49 +10,42 @@ use yakt_base::machine::Timestamp;
 use yakt_cluster::env::Env;
 use yakt_cluster::http::Problem;
 use yakt_cluster::http::access::Principal;
-use yakt_cluster::http::description::{BODY, refusals};
-use yakt_metadata::{ConfigDescription, RejectionCode, ResourceType};
+use yakt_cluster::http::operation::{Api, Operation, Route};
+use yakt_metadata::RejectionCode::{BrokerClosed, InvalidConfig, UnknownBroker, UnknownTopic};
+use yakt_metadata::{ConfigDescription, ConfigRecord, ResourceType, Stamped};
 
 use super::extract::{Consistency, Query};
 use super::problems::{code_of, problem_of};
-use super::schema::{ConfigEnvelope, READ, WRITE, rejections};
-use super::write::{Write, WriteParams, changed};
+use super::schema::{READ, WRITE};
+use super::write::{Write, changed};
 use crate::api::AlterConfigsRequest;
 use crate::service::{Service, config_resource};
 
-refusals! {
-    AlterRefusals: BODY, WRITE,
-        rejections([
-            RejectionCode::InvalidConfig,
-            RejectionCode::UnknownTopic,
-            RejectionCode::UnknownBroker,
-            RejectionCode::BrokerClosed,
-        ]);
-    DescribeRefusals: READ,
-        rejections([RejectionCode::UnknownTopic, RejectionCode::UnknownBroker]);
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(ALTER_CONFIGS, alter::<E>);
+    api.add(DESCRIBE_CONFIGS, describe::<E>);
 }
 
-/// Change configs of a topic or broker
-///
-/// Either all changes take effect, or none. The answer contains one record: the result for the
-/// first config in the request.
-#[cfg_attr(test, utoipa::path(
-    post,
-    path = "/alter_configs",
-    operation_id = "alterConfigs",
-    tag = "configs",
-    params(WriteParams),
-    request_body = inline(AlterConfigsRequest),
-    responses(
-        (
-            status = 200,
-            description = "The first config. A majority has all changes on disk.",
-            body = ConfigEnvelope
-        ),
-        AlterRefusals,
-    )
-))]
-pub(super) async fn alter<E: Env>(
+pub const ALTER_CONFIGS: Operation<Write<AlterConfigsRequest>, Json<Stamped<ConfigRecord>>> =
+    Operation::new(Route {
+        path: "/alter_configs",
+        role: Need::Write,
+        tag: "configs",
+        summary: "Change configs of a topic or broker",
+        details: "\
+    Either all changes take effect, or none. The answer contains one record: the result for the
+    first config in the request.",
+        answer: "The first config. A majority has all changes on disk.",
+        refusals: &[
+            code_of(InvalidConfig),
+            code_of(UnknownTopic),
+            code_of(UnknownBroker),
+            code_of(BrokerClosed),
+        ],
+        ..WRITE
+    });
+
+async fn alter<E: Env>(
     State(service): State<Service<E>>,
     caller: Principal,
     Write(request, options): Write<AlterConfigsRequest>,
@@ -67,7 +60,7 @@ pub(super) async fn alter<E: Env>(
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct DescribeQuery {
+pub struct DescribeQuery {
     /// The type of the resource.
     resource_type: ResourceType,
     /// A topic's name or a broker's id. For brokers, an empty or omitted name selects the defaults
@@ -90,7 +83,7 @@ pub(super) struct DescribeQuery {
         "documentation": "How long a record is kept, in milliseconds."
     }]
 })))]
-pub(super) struct Configs<'a> {
+pub struct Configs<'a> {
     /// The cluster time of the answer.
     offset: Timestamp,
     /// Every config that the resource can have, sorted by name.
@@ -98,19 +91,21 @@ pub(super) struct Configs<'a> {
     configs: Vec<ConfigDescription<'a>>,
 }
 
-/// Describe the configs of a topic or broker
-///
-/// The answer lists every config that applies to the resource, with its effective value and the
-/// source of that value. With `fileMayOverride`, the value is only a default.
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/describe_configs",
-    operation_id = "describeConfigs",
-    tag = "configs",
-    params(DescribeQuery, Consistency),
-    responses((status = 200, description = "The configs.", body = Configs), DescribeRefusals)
-))]
-pub(super) async fn describe<E: Env>(
+pub const DESCRIBE_CONFIGS: Operation<Query<DescribeQuery, Consistency>, Json<Configs<'static>>> =
+    Operation::new(Route {
+        path: "/describe_configs",
+        role: Need::Read,
+        tag: "configs",
+        summary: "Describe the configs of a topic or broker",
+        details: "\
+    The answer lists every config that applies to the resource, with its effective value and the
+    source of that value. With `fileMayOverride`, the value is only a default.",
+        answer: "The configs.",
+        refusals: &[code_of(UnknownTopic), code_of(UnknownBroker)],
+        ..READ
+    });
+
+async fn describe<E: Env>(
     State(service): State<Service<E>>,
     Query(DescribeQuery { resource_type, resource_name }, query, _): Query<
         DescribeQuery,
@@ -121,8 +116,8 @@ pub(super) async fn describe<E: Env>(
     let image = query.read_with_time(&service).await?;
     let configs = image.state.describe_configs(&resource);
     let code = match resource_type {
-        ResourceType::Topic => RejectionCode::UnknownTopic,
-        ResourceType::Broker => RejectionCode::UnknownBroker,
+        ResourceType::Topic => UnknownTopic,
+        ResourceType::Broker => UnknownBroker,
     };
     let configs =
         configs.ok_or_else(|| Problem::new(code_of(code), format!("there is no {resource}")))?;

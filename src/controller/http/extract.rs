@@ -4,12 +4,14 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer};
+use serde_json::json;
 use utoipa::IntoParams;
 use yakt_base::machine::Timestamp;
 use yakt_base::quote::quoted;
 use yakt_cluster::env::Env;
 use yakt_cluster::http::extract::{integer, path_text};
 use yakt_cluster::http::fields::names_of;
+use yakt_cluster::http::operation::{Draft, Input, NoBody};
 use yakt_cluster::http::query::{Level, Parameters};
 use yakt_cluster::http::{Code, Problem};
 use yakt_cluster::node;
@@ -30,11 +32,11 @@ pub(super) fn exact_id<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>
 
 /// The whole query of a request, as up to three structs. A handler has only one `Query`, because
 /// any other parameter counts as unknown.
-pub(super) struct Query<A, B = Nothing, C = Nothing>(pub(super) A, pub(super) B, pub(super) C);
+pub struct Query<A, B = Nothing, C = Nothing>(pub(super) A, pub(super) B, pub(super) C);
 
 /// A part of a query without parameters.
-#[derive(Deserialize)]
-pub(super) struct Nothing {}
+#[derive(Deserialize, IntoParams)]
+pub struct Nothing {}
 
 impl<S, A, B, C> FromRequestParts<S> for Query<A, B, C>
 where
@@ -52,10 +54,20 @@ where
     }
 }
 
+impl<A: IntoParams, B: IntoParams, C: IntoParams> Input for Query<A, B, C> {
+    type Body = NoBody;
+
+    fn describe(draft: &mut Draft) {
+        draft.query::<A>();
+        draft.query::<B>();
+        draft.query::<C>();
+    }
+}
+
 /// The query of every read.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct Consistency {
+pub struct Consistency {
     /// `linearizable` shows every change that was acknowledged before the request. `stale` shows
     /// this node's local data, which may be behind the leader.
     #[param(inline)]
@@ -88,7 +100,7 @@ const PAGE_RECORDS_MAX: usize = 1_000;
 /// The length of a page.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct PageLimit {
+pub struct PageLimit {
     /// The largest number of records in the answer. 1000 by default.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
     #[serde(default = "page_records_max", deserialize_with = "page_limit")]
@@ -108,7 +120,7 @@ fn page_limit<'de, D: Deserializer<'de>>(deserializer: D) -> Result<usize, D::Er
 }
 
 /// A broker in a path: its integer id or its internal UUID.
-pub(super) struct BrokerPath(pub(super) BrokerRef);
+pub struct BrokerPath(pub(super) BrokerRef);
 
 impl<S: Send + Sync> FromRequestParts<S> for BrokerPath {
     type Rejection = Problem;
@@ -119,6 +131,15 @@ impl<S: Send + Sync> FromRequestParts<S> for BrokerPath {
             .parse()
             .map(Self)
             .map_err(|error| Problem::new(Code::INVALID_PATH, format!("broker_id: {error}")))
+    }
+}
+
+impl Input for BrokerPath {
+    type Body = NoBody;
+
+    fn describe(draft: &mut Draft) {
+        let schema = draft.reference::<BrokerRef>();
+        draft.path(&schema);
     }
 }
 
@@ -134,7 +155,7 @@ impl<S: Send + Sync> FromRequestParts<S> for PathText {
 }
 
 /// An offset in a path: seconds of cluster time, copied from an earlier answer.
-pub(super) struct OffsetPath(pub(super) Timestamp);
+pub struct OffsetPath(pub(super) Timestamp);
 
 impl<S: Send + Sync> FromRequestParts<S> for OffsetPath {
     type Rejection = Problem;
@@ -149,5 +170,13 @@ impl<S: Send + Sync> FromRequestParts<S> for OffsetPath {
             );
             Problem::new(Code::INVALID_PATH, detail)
         })
+    }
+}
+
+impl Input for OffsetPath {
+    type Body = NoBody;
+
+    fn describe(draft: &mut Draft) {
+        draft.path(&json!({ "type": "number", "format": "double" }));
     }
 }

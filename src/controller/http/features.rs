@@ -3,46 +3,43 @@
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use yakt_base::access::Need;
 use yakt_base::machine::Timestamp;
 use yakt_cluster::env::Env;
 use yakt_cluster::http::Problem;
-use yakt_cluster::http::description::{BODY, refusals};
-use yakt_metadata::RejectionCode;
+use yakt_cluster::http::operation::{Api, Operation, Route};
+use yakt_metadata::RejectionCode::{LossyDowngrade, UnsupportedVersion};
+use yakt_metadata::{FeatureLevelRecord, Stamped};
 
 use super::extract::{Consistency, Query};
-use super::schema::{FeatureEnvelope, READ, WRITE, rejections};
-use super::write::{Write, WriteParams, changed};
+use super::problems::code_of;
+use super::schema::{READ, WRITE};
+use super::write::{Write, changed};
 use crate::api::{FeatureDescription, UpdateFeatureRequest};
 use crate::service::Service;
 
-refusals! {
-    UpdateRefusals: BODY, WRITE,
-        rejections([RejectionCode::UnsupportedVersion, RejectionCode::LossyDowngrade]);
-    ListRefusals: READ;
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(UPDATE_FEATURE, update::<E>);
+    api.add(GET_FEATURES, list::<E>);
 }
 
-/// Set the level at which the cluster uses a feature
-///
-/// Every broker with a session must support the level.
-#[cfg_attr(test, utoipa::path(
-    post,
-    path = "/update_feature",
-    operation_id = "updateFeature",
-    tag = "features",
-    params(WriteParams),
-    request_body = inline(UpdateFeatureRequest),
-    responses(
-        (
-            status = 200,
-            description = "The feature. A majority has the change on disk.",
-            body = FeatureEnvelope
-        ),
-        UpdateRefusals,
-    )
-))]
-pub(super) async fn update<E: Env>(
+pub const UPDATE_FEATURE: Operation<
+    Write<UpdateFeatureRequest>,
+    Json<Stamped<FeatureLevelRecord>>,
+> = Operation::new(Route {
+    path: "/update_feature",
+    role: Need::Admin,
+    tag: "features",
+    summary: "Set the level at which the cluster uses a feature",
+    details: "Every broker with a session must support the level.",
+    answer: "The feature. A majority has the change on disk.",
+    refusals: &[code_of(UnsupportedVersion), code_of(LossyDowngrade)],
+    ..WRITE
+});
+
+async fn update<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<UpdateFeatureRequest>,
 ) -> Result<Response, Problem> {
@@ -50,28 +47,28 @@ pub(super) async fn update<E: Env>(
 }
 
 /// The features that this release supports.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[schema(examples(json!({
     "offset": 1_766_016_000.25,
     "features": [{ "name": "transaction.version", "featureLevel": 2, "min": 1, "max": 2 }]
 })))]
-pub(super) struct Features {
+pub struct Features {
     /// The cluster time of the answer.
     offset: Timestamp,
     /// The features, sorted by name.
-    features: Vec<FeatureDescription>,
+    pub features: Vec<FeatureDescription>,
 }
 
-/// List the features and their levels
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/get_features",
-    operation_id = "getFeatures",
-    tag = "features",
-    params(Consistency),
-    responses((status = 200, description = "The features.", body = Features), ListRefusals)
-))]
-pub(super) async fn list<E: Env>(
+pub const GET_FEATURES: Operation<Query<Consistency>, Json<Features>> = Operation::new(Route {
+    path: "/get_features",
+    role: Need::Read,
+    tag: "features",
+    summary: "List the features and their levels",
+    answer: "The features.",
+    ..READ
+});
+
+async fn list<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,
 ) -> Result<Json<Features>, Problem> {

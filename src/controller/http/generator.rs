@@ -1,150 +1,82 @@
-//! Makes `openapi.json` from the code, and tests it. Only tests compile the descriptions of the
-//! endpoints, because they take long to optimise.
-//!
-//! The description of each endpoint is beside its handler, and the schema of each type beside the
-//! type. `schema` has the schemas that endpoints share. This module contains the list of endpoints.
+//! Makes `openapi.json` from the operations, and tests it. Only tests compile this module, because
+//! the descriptions take long to optimise.
 
 use std::sync::LazyLock;
 
-use utoipa::OpenApi;
-use utoipa::openapi::RefOr;
-use yakt_cluster::http::{cluster_description, description};
+use serde_json::{Value, json};
+use yakt_cluster::env::TokioEnv;
+use yakt_cluster::http::add_cluster_operations;
+use yakt_cluster::http::operation::Document;
 
-use super::{
-    broker_work, brokers, configs, console, features, guard_rails, healing, history, jobs, kafka,
-    metrics, mgmt, migration, openapi, overview, partition_list, partitions, problems, producers,
-    repair, risks, roles, scram, sessions, stop, topics, watch,
-};
+use super::{add_operations, problems};
 
-#[derive(OpenApi)]
-#[openapi(
-    info(
-        title = "YAKt",
-        description = "The HTTP API of a metadata quorum.\n\n\
-            - Any node takes any request. It forwards changes to the leader.\n\
-            - Reads are linearizable. With `?consistency=stale` they read the asked node's own data.\n\
-            - A change is answered with success only after a majority has it on disk. After a timeout \
-            the outcome is unknown (504): with an `Idempotency-Key` the request can safely be sent \
-            again.\n\
-            - Errors are problem details (RFC 9457) with a stable `code`. A path that is not in this \
-            document is answered with 404 `unknown_endpoint`.\n\
-            - A field or parameter in another style (`broker_id`), or with Kafka's name, is understood. One \
-            that only resembles a known one is refused. Any other is ignored, and named in a `Warning` \
-            header.\n\
-            - Numbers and booleans may come as strings, and config values as numbers or booleans.\n\
-            - In a secured cluster, a request needs `Authorization: Bearer TOKEN` or a client certificate. Each \
-            endpoint names the roles that may call it, besides `admin`.\n\
-            - Every GET endpoint also takes HEAD.",
-        license(name = "Apache-2.0 OR MIT", identifier = "Apache-2.0 OR MIT")
-    ),
-    paths(
-        brokers::register,
-        brokers::update,
-        brokers::unregister,
-        brokers::list,
-        brokers::active,
-        brokers::by_id,
-        broker_work::describe,
-        stop::can_stop,
-        repair::plan,
-        repair::repair,
-        repair::elect,
-        overview::health,
-        overview::plan,
-        sessions::heartbeat,
-        topics::create,
-        topics::by_name,
-        topics::list,
-        topics::describe,
-        topics::add_partitions,
-        topics::delete,
-        partition_list::list,
-        partitions::create,
-        partitions::alter,
-        partitions::elect,
-        partitions::reassign,
-        partitions::reassignments,
-        jobs::list,
-        jobs::start,
-        jobs::alter,
-        jobs::cordon,
-        healing::disks,
-        healing::describe,
-        healing::alter,
-        configs::alter,
-        configs::describe,
-        risks::alter_rule,
-        risks::dismiss,
-        guard_rails::alter,
-        guard_rails::describe,
-        features::update,
-        features::list,
-        history::list,
-        kafka::describe,
-        kafka::enable,
-        kafka::tokens,
-        migration::take_over,
-        migration::hand_back,
-        migration::retire,
-        migration::confirm_stopped,
-        migration::freeze,
-        migration::thaw,
-        scram::list,
-        scram::alter,
-        producers::register,
-        producers::allocate,
-        producers::list,
-        mgmt::brokers,
-        mgmt::clients,
-        watch::watch,
-        metrics::metrics,
-        openapi::document,
-        openapi::page,
-        console::page,
-        yakt_cluster::http::console::file,
-    ),
-    tags(
-        (name = "brokers"),
-        (name = "topics"),
-        (name = "partitions"),
-        (name = "jobs", description = "Moves of many partitions that the leader carries out."),
-        (name = "configs", description = "Settings of topics and brokers."),
-        (name = "features", description = "Protocol levels that all brokers support."),
-        (name = "kafka", description = "Serving Kafka's own brokers."),
-        (name = "producers"),
-        (name = "history", description = "The latest changes, and their callers."),
-        (name = "polling", description = "The requests that brokers and clients repeat.")
-    )
-)]
-struct Description;
+const ABOUT: &str = "The HTTP API of a metadata quorum.\n\n\
+    - Any node takes any request. It forwards changes to the leader.\n\
+    - Reads are linearizable. With `?consistency=stale` they read the asked node's own data.\n\
+    - A change is answered with success only after a majority has it on disk. After a timeout \
+    the outcome is unknown (504): with an `Idempotency-Key` the request can safely be sent \
+    again.\n\
+    - Errors are problem details (RFC 9457) with a stable `code`. A path that is not in this \
+    document is answered with 404 `unknown_endpoint`.\n\
+    - A field or parameter in another style (`broker_id`), or with Kafka's name, is understood. One \
+    that only resembles a known one is refused. Any other is ignored, and named in a `Warning` \
+    header.\n\
+    - Numbers and booleans may come as strings, and config values as numbers or booleans.\n\
+    - In a secured cluster, a request needs `Authorization: Bearer TOKEN` or a client certificate. Each \
+    endpoint names the roles that may call it, besides `admin`.\n\
+    - Every GET endpoint also takes HEAD.";
 
 static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
-    let mut document = Description::openapi();
-    document.merge(cluster_description());
-    // Operation ids must be unique, and these handlers take two methods each.
-    for (path, second) in [
-        ("/update_broker", "putBroker"),
-        ("/unregister_broker/{broker_id}", "postUnregisterBroker"),
-        ("/delete_topic/{topic}", "postDeleteTopic"),
-    ] {
-        let item = document.paths.paths.get_mut(path).expect("the path is in the list above");
-        let operation = if item.put.is_some() { &mut item.put } else { &mut item.post };
-        operation.as_mut().expect("it takes the method").operation_id = Some(second.to_owned());
-    }
-    let writes = document.paths.paths.values_mut().filter_map(|item| item.post.as_mut());
-    for answers in writes.map(|write| &mut write.responses.responses) {
-        if let Some(RefOr::T(mut checked)) = answers.get("201").cloned() {
-            "The record that the request would create, after `validateOnly`."
-                .clone_into(&mut checked.description);
-            answers.insert("200".to_owned(), checked.into());
+    let mut document = Document::new(&[]);
+    add_cluster_operations::<TokioEnv>(&mut document);
+    add_operations::<TokioEnv>(&mut document);
+    let mut document = document.finish(&problems::codes());
+    let license = json!({ "name": "Apache-2.0 OR MIT", "identifier": "Apache-2.0 OR MIT" });
+    document["openapi"] = json!("3.1.0");
+    document["info"] = json!({
+        "title": "YAKt", "version": env!("CARGO_PKG_VERSION"), "description": ABOUT, "license": license,
+    });
+    let tags = [
+        json!({ "name": "brokers" }),
+        json!({ "name": "topics" }),
+        json!({ "name": "partitions" }),
+        json!({ "name": "jobs", "description": "Moves of many partitions that the leader carries out." }),
+        json!({ "name": "configs", "description": "Settings of topics and brokers." }),
+        json!({ "name": "features", "description": "Protocol levels that all brokers support." }),
+        json!({ "name": "kafka", "description": "Serving Kafka's own brokers." }),
+        json!({ "name": "producers" }),
+        json!({ "name": "history", "description": "The latest changes, and their callers." }),
+        json!({ "name": "polling", "description": "The requests that brokers and clients repeat." }),
+    ];
+    document["tags"].as_array_mut().expect("a list").splice(..0, tags);
+    for item in document["paths"].as_object_mut().expect("a map").values_mut() {
+        if let Some(mut checked) = item.pointer("/post/responses/201").cloned() {
+            checked["description"] =
+                json!("The record that the request would create, after `validateOnly`.");
+            item["post"]["responses"]["200"] = checked;
         }
     }
-    description::add_roles(&mut document, roles::all());
-    description::text(&document, &problems::codes(), &KEYS)
+    name_keys(&mut document);
+    format!("{document:#}")
 });
 
 /// For each type of map: the schema of its values, and the schema of its keys.
 const KEYS: [(&str, &str); 2] = [("ConfigValue", "ConfigName"), ("FeatureRange", "FeatureName")];
+
+/// Replaces the schemas of keys in maps, which utoipa 6 describes as arbitrary text.
+fn name_keys(value: &mut Value) {
+    let reference = |name| json!({ "$ref": format!("#/components/schemas/{name}") });
+    for (values, key) in KEYS {
+        if value.get("additionalProperties") == Some(&reference(values)) {
+            value["propertyNames"] = reference(key);
+        }
+    }
+    match value {
+        Value::Object(object) => object.values_mut().for_each(name_keys),
+        Value::Array(list) => list.iter_mut().for_each(name_keys),
+        _ => {}
+    }
+}
 
 #[cfg(test)]
 mod tests {
@@ -153,9 +85,7 @@ mod tests {
     use axum::body::Body;
     use axum::http::{Request, StatusCode, header};
     use http_body_util::BodyExt;
-    use serde_json::{Value, json};
     use tower::ServiceExt;
-    use yakt_cluster::env::TokioEnv;
     use yakt_cluster::node::ClusterStatus;
     use yakt_metadata::{
         Fields, PartitionRecord, ProducerIdsRecord, RegisterBrokerRecord,
@@ -164,7 +94,7 @@ mod tests {
 
     use super::*;
     use crate::http::tests::idle_node;
-    use crate::http::{router, routes};
+    use crate::http::{openapi, router};
 
     fn parsed() -> Value {
         serde_json::from_str(&DOCUMENT).unwrap()
@@ -194,11 +124,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn exactly_the_routers_paths_and_methods_are_documented() {
-        let served: BTreeSet<_> = routes::<TokioEnv>(&crate::service::Service::new(idle_node()))
-            .map(|(path, _)| path.to_owned())
-            .collect();
-        assert_eq!(documented().into_keys().collect::<BTreeSet<_>>(), served);
+    async fn the_router_takes_exactly_the_documented_methods() {
         for (path, methods) in documented() {
             let path = path.replace(['{', '}'], "");
             // No path takes PATCH, and the refusal lists the methods that the path takes. Every GET

@@ -3,54 +3,55 @@
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use yakt_base::access::Need;
 use yakt_cluster::env::Env;
-use yakt_cluster::http::description::{BODY, refusals};
+use yakt_cluster::http::operation::{Api, Operation, Route};
 use yakt_cluster::http::{Code, Problem};
-use yakt_metadata::{GuardRails, GuardRailsChange, RejectionCode};
+use yakt_metadata::RejectionCode::InvalidConfig;
+use yakt_metadata::{GuardRails, GuardRailsChange};
 
 use super::extract::{Consistency, Query};
-use super::schema::{READ, WRITE, rejections};
-use super::write::{Write, WriteParams};
+use super::problems::code_of;
+use super::schema::{READ, WRITE};
+use super::write::Write;
 use crate::service::Service;
 
-refusals! {
-    DescribeRefusals: READ;
-    AlterRefusals: BODY, WRITE, [Code::UPGRADE_NEEDED], rejections([RejectionCode::InvalidConfig]);
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(DESCRIBE_GUARD_RAILS, describe::<E>);
+    api.add(ALTER_GUARD_RAILS, alter::<E>);
 }
 
-/// Show the limits for changes of topics
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/describe_guard_rails",
-    operation_id = "describeGuardRails",
-    tag = "topics",
-    params(Consistency),
-    responses(
-        (status = 200, description = "The guard rails. `null` is off.", body = GuardRails),
-        DescribeRefusals,
-    )
-))]
-pub(super) async fn describe<E: Env>(
+pub const DESCRIBE_GUARD_RAILS: Operation<Query<Consistency>, Json<GuardRails>> =
+    Operation::new(Route {
+        path: "/describe_guard_rails",
+        role: Need::Read,
+        tag: "topics",
+        summary: "Show the limits for changes of topics",
+        answer: "The guard rails. `null` is off.",
+        ..READ
+    });
+
+async fn describe<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,
 ) -> Result<Json<GuardRails>, Problem> {
     Ok(Json(query.read(&service).await?.state.guard_rails().clone()))
 }
 
-/// Change the limits for changes of topics
-///
-/// The limits hold for every caller, over HTTP and through Kafka's brokers. Existing topics stay as
-/// they are.
-#[cfg_attr(test, utoipa::path(
-    post,
-    path = "/alter_guard_rails",
-    operation_id = "alterGuardRails",
-    tag = "topics",
-    params(WriteParams),
-    request_body = inline(GuardRailsChange),
-    responses((status = 204, description = "A majority has the change on disk."), AlterRefusals)
-))]
-pub(super) async fn alter<E: Env>(
+pub const ALTER_GUARD_RAILS: Operation<Write<GuardRailsChange>, ()> = Operation::new(Route {
+    path: "/alter_guard_rails",
+    role: Need::Admin,
+    tag: "topics",
+    summary: "Change the limits for changes of topics",
+    details: "\
+    The limits hold for every caller, over HTTP and through Kafka's brokers. Existing topics stay as
+    they are.",
+    answer: "A majority has the change on disk.",
+    refusals: &[code_of(InvalidConfig), Code::UPGRADE_NEEDED],
+    ..WRITE
+});
+
+async fn alter<E: Env>(
     State(service): State<Service<E>>,
     Write(change, options): Write<GuardRailsChange>,
 ) -> Result<StatusCode, Problem> {

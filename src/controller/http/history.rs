@@ -8,7 +8,7 @@ use yakt_base::access::Need;
 use yakt_base::machine::Timestamp;
 use yakt_cluster::env::Env;
 use yakt_cluster::http::access::Principal;
-use yakt_cluster::http::description::refusals;
+use yakt_cluster::http::operation::{Api, Operation, Route};
 use yakt_cluster::http::sharing::step_aside;
 use yakt_cluster::http::{Code, Problem};
 use yakt_metadata::{Action, HistoryPage, HistoryQuery, Kind};
@@ -18,14 +18,14 @@ use super::schema::READ;
 use super::watch_query::{period, since};
 use crate::service::Service;
 
-refusals! {
-    HistoryRefusals: READ;
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(GET_HISTORY, list::<E>);
 }
 
 /// The entries that a reader wants.
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct Filters {
+pub struct Filters {
     /// The kind of the object.
     #[param(schema_with = kinds)]
     kind: Option<String>,
@@ -80,18 +80,19 @@ fn actions() -> Schema {
     one_of(Action::NAMES)
 }
 
-/// List the latest changes, with their callers and the former values
-///
-/// Only an admin sees callers, and the entries about ACLs, users, quotas and tokens.
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/get_history",
-    operation_id = "getHistory",
-    tag = "history",
-    params(Filters, Consistency),
-    responses((status = 200, description = "The entries, newest first.", body = HistoryPage), HistoryRefusals)
-))]
-pub(super) async fn list<E: Env>(
+pub const GET_HISTORY: Operation<Query<Filters, Consistency>, Json<HistoryPage>> = Operation::new(
+    Route {
+        path: "/get_history",
+        role: Need::Read,
+        tag: "history",
+        summary: "List the latest changes, with their callers and the former values",
+        details: "Only an admin sees callers, and the entries about ACLs, users, quotas and tokens.",
+        answer: "The entries, newest first.",
+        ..READ
+    },
+);
+
+async fn list<E: Env>(
     State(service): State<Service<E>>,
     reader: Principal,
     Query(filters, consistency, ..): Query<Filters, Consistency>,

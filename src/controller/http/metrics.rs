@@ -1,29 +1,28 @@
-//! `/metrics`. [`Service`](crate::service::Service) adds the metrics of the metadata.
+//! `/metrics`. [`Service`] adds the metrics of the metadata.
 
 use axum::extract::State;
 use axum::response::Response;
+use yakt_base::access::Need;
 use yakt_cluster::env::Env;
-use yakt_cluster::http::Code;
-use yakt_cluster::http::description::refusals;
+use yakt_cluster::http::operation::{Api, GET, Operation, Route};
 
-use crate::service::Node;
+use crate::service::Service;
 
-refusals! {
-    AnyPath: [Code::METHOD_NOT_ALLOWED];
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(METRICS, metrics::<E>);
 }
 
-/// Read the node's metrics
-///
-/// In the text format of Prometheus, version 0.0.4.
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/metrics",
-    operation_id = "metrics",
-    tag = "node",
-    responses((status = 200, description = "The metrics.", body = String), AnyPath)
-))]
-pub(super) async fn metrics<E: Env>(node: State<Node<E>>) -> Response {
-    yakt_cluster::http::metrics(node).await
+pub const METRICS: Operation<(), String> = Operation::new(Route {
+    path: "/metrics",
+    role: Need::Read,
+    summary: "Read the node's metrics",
+    details: "In the text format of Prometheus, version 0.0.4.",
+    answer: "The metrics.",
+    ..GET
+});
+
+async fn metrics<E: Env>(State(service): State<Service<E>>) -> Response {
+    yakt_cluster::http::metrics(State(service.node().clone())).await
 }
 
 #[cfg(test)]

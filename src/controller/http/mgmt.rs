@@ -4,7 +4,9 @@
 
 use std::time::Duration;
 
+use axum::Json;
 use axum::extract::State;
+use axum::handler::Handler;
 use axum::response::Response;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
@@ -13,13 +15,14 @@ use yakt_base::access::Need;
 use yakt_base::machine::HistoryId;
 use yakt_base::quote::quoted;
 use yakt_cluster::env::Env;
+use yakt_cluster::http::Problem;
 use yakt_cluster::http::access::Principal;
-use yakt_cluster::http::description::refusals;
 use yakt_cluster::http::extract::integer;
+use yakt_cluster::http::operation::{Api, Operation, Route};
 use yakt_cluster::http::sharing::step_aside;
-use yakt_cluster::http::{Code, Problem};
 use yakt_metadata::Audience;
 
+use super::compression;
 use super::extract::{Consistency, OffsetPath, Query};
 use super::pages::Pages;
 use super::problems::of_read;
@@ -29,14 +32,15 @@ use crate::service::{Poll, Polled, Service};
 /// Longest time that an answer waits for a change.
 const WAIT_MAX: Duration = Duration::from_mins(1);
 
-refusals! {
-    PollRefusals: READ, [Code::INVALID_PATH];
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(BROKER_MGMT, brokers::<E>.layer(compression::layer()));
+    api.add(CLIENT_MGMT, clients::<E>.layer(compression::layer()));
 }
 
 /// The query of a poller, besides [`Consistency`].
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct PollQuery {
+pub struct PollQuery {
     /// `diff` returns only the changes since the offset, or the complete snapshot if the offset is
     /// more than 10 minutes old, or if this cluster never issued it.
     #[param(inline)]
@@ -86,58 +90,42 @@ pub(super) fn history<'de, D: Deserializer<'de>>(
 /// The parameters of a poller.
 type Asked = (Principal, OffsetPath, Query<Consistency, PollQuery>);
 
-/// Poll the metadata as a broker
-///
-/// Returns the current snapshot if the offset is at most 10 minutes old in cluster time. Returns
-/// the complete snapshot if the offset is older.
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/broker_mgmt/{previous_offset}",
-    operation_id = "brokerMgmt",
-    tag = "polling",
-    params(
-        (
-            "previous_offset" = f64, Path,
-            description = "The `offset` of the last answer, or 0 for the first request."
-        ),
-        Consistency,
-        PollQuery,
-    ),
-    responses(
-        (status = 200, description = "A snapshot, or a diff.", body = BrokerAnswer),
-        PollRefusals,
-    )
-))]
-pub(super) async fn brokers<E: Env>(
+pub const BROKER_MGMT: Operation<(OffsetPath, Query<Consistency, PollQuery>), Json<BrokerAnswer>> =
+    Operation::new(Route {
+        path: "/broker_mgmt/{previous_offset}",
+        parameter: "The `offset` of the last answer, or 0 for the first request.",
+        role: Need::Read,
+        tag: "polling",
+        summary: "Poll the metadata as a broker",
+        details: "\
+    Returns the current snapshot if the offset is at most 10 minutes old in cluster time. Returns
+    the complete snapshot if the offset is older.",
+        answer: "A snapshot, or a diff.",
+        ..READ
+    });
+
+async fn brokers<E: Env>(
     State(service): State<Service<E>>,
     request: Asked,
 ) -> Result<Response, Problem> {
     poll(&service, request, Audience::Broker).await
 }
 
-/// Poll topics, partitions and brokers as a client
-///
-/// Returns the current snapshot if the offset is at most 10 minutes old in cluster time. Returns
-/// the complete snapshot if the offset is older.
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/client_mgmt/{previous_offset}",
-    operation_id = "clientMgmt",
-    tag = "polling",
-    params(
-        (
-            "previous_offset" = f64, Path,
-            description = "The `offset` of the last answer, or 0 for the first request."
-        ),
-        Consistency,
-        PollQuery,
-    ),
-    responses(
-        (status = 200, description = "A snapshot, or a diff.", body = ClientAnswer),
-        PollRefusals,
-    )
-))]
-pub(super) async fn clients<E: Env>(
+pub const CLIENT_MGMT: Operation<(OffsetPath, Query<Consistency, PollQuery>), Json<ClientAnswer>> =
+    Operation::new(Route {
+        path: "/client_mgmt/{previous_offset}",
+        parameter: "The `offset` of the last answer, or 0 for the first request.",
+        role: Need::Read,
+        tag: "polling",
+        summary: "Poll topics, partitions and brokers as a client",
+        details: "\
+    Returns the current snapshot if the offset is at most 10 minutes old in cluster time. Returns
+    the complete snapshot if the offset is older.",
+        answer: "A snapshot, or a diff.",
+        ..READ
+    });
+
+async fn clients<E: Env>(
     State(service): State<Service<E>>,
     request: Asked,
 ) -> Result<Response, Problem> {

@@ -4,33 +4,32 @@ use axum::Json;
 use axum::extract::State;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
+use yakt_base::access::Need;
 use yakt_base::quote::quoted;
 use yakt_cluster::env::Env;
-use yakt_cluster::http::description::refusals;
+use yakt_cluster::http::operation::{Api, Operation, Route};
 use yakt_cluster::http::{Code, Problem};
-use yakt_metadata::{BrokerId, JobScope, RejectionCode};
+use yakt_metadata::RejectionCode::{
+    InvalidReplicationFactor, PolicyViolation, UnknownBroker, UnknownTopic,
+};
+use yakt_metadata::{BrokerId, JobScope};
 
 use super::extract::{Consistency, Query};
-use super::problems::of_read;
-use super::schema::{READ, rejections};
+use super::problems::{AMBIGUOUS_TOPIC, code_of, of_read};
+use super::schema::READ;
 use crate::api::{Health, MovePlan};
 use crate::service::{Service, ServiceError};
 
-refusals! {
-    HealthRefusals: READ;
-    PlanRefusals: READ, [super::problems::AMBIGUOUS_TOPIC], rejections([
-        RejectionCode::UnknownBroker,
-        RejectionCode::UnknownTopic,
-        RejectionCode::InvalidReplicationFactor,
-        RejectionCode::PolicyViolation,
-    ]);
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(DESCRIBE_HEALTH, health::<E>);
+    api.add(PLAN_MOVES, plan::<E>);
 }
 
 /// The goal of a plan.
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct PlanQuery {
+pub struct PlanQuery {
     /// The ids of the brokers to empty, separated by commas. Without it, the plan evens out the
     /// active brokers.
     #[param(value_type = Option<String>, pattern = "^[0-9]{1,9}(,[0-9]{1,9})*$")]
@@ -58,39 +57,48 @@ pub(super) fn broker_ids<'de, D: Deserializer<'de>>(
     String::deserialize(deserializer)?.split(',').map(id).collect()
 }
 
-/// Count the brokers and partitions that need attention
-///
-/// This is cheap in a cluster of any size. `/get_partitions` lists the partitions. For the warnings,
-/// the node waits at most a second for the brokers' disks.
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/describe_health",
-    operation_id = "describeHealth",
-    tag = "partitions",
-    params(Consistency),
-    responses((status = 200, description = "The counts.", body = Health), HealthRefusals)
-))]
-pub(super) async fn health<E: Env>(
+pub const DESCRIBE_HEALTH: Operation<Query<Consistency>, Json<Health>> = Operation::new(Route {
+    path: "/describe_health",
+    role: Need::Read,
+    tag: "partitions",
+    summary: "Count the brokers and partitions that need attention",
+    details: "\
+    This is cheap in a cluster of any size. `/get_partitions` lists the partitions. For the warnings,
+    the node waits at most a second for the brokers' disks.",
+    answer: "The counts.",
+    ..READ
+});
+
+async fn health<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,
 ) -> Result<Json<Health>, Problem> {
     service.health(query.level()).await.map(Json).map_err(of_read)
 }
 
-/// Plan the moves that empty some brokers, even out the brokers, or change a replication factor
-///
-/// This changes nothing. Give each move to `/reassign_partition`, a few at a time. A plan spreads
-/// each partition over the racks, and then evens out the replicas and first replicas of each topic.
-/// If the brokers report their sizes, it fills their disks to even shares, and leaves 10% of each disk free.
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/plan_moves",
-    operation_id = "planMoves",
-    tag = "partitions",
-    params(PlanQuery, Consistency),
-    responses((status = 200, description = "The plan.", body = MovePlan), PlanRefusals)
-))]
-pub(super) async fn plan<E: Env>(
+pub const PLAN_MOVES: Operation<Query<PlanQuery, Consistency>, Json<MovePlan>> =
+    Operation::new(Route {
+        path: "/plan_moves",
+        role: Need::Read,
+        tag: "partitions",
+        summary: "\
+    Plan the moves that empty some brokers, even out the brokers, or change a replication factor",
+        details: "\
+    This changes nothing. Give each move to `/reassign_partition`, a few at a time. A plan spreads
+    each partition over the racks, and then evens out the replicas and first replicas of each topic.
+    If the brokers report their sizes, it fills their disks to even shares, and leaves 10% of each disk free.",
+        answer: "The plan.",
+        refusals: &[
+            AMBIGUOUS_TOPIC,
+            code_of(InvalidReplicationFactor),
+            code_of(UnknownBroker),
+            code_of(UnknownTopic),
+            code_of(PolicyViolation),
+        ],
+        ..READ
+    });
+
+async fn plan<E: Env>(
     State(service): State<Service<E>>,
     Query(goal, query, ..): Query<PlanQuery, Consistency>,
 ) -> Result<Json<MovePlan>, Problem> {

@@ -5,10 +5,11 @@ use axum::response::Response;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
+use yakt_base::access::Need;
 use yakt_base::quote::quoted;
 use yakt_cluster::env::Env;
 use yakt_cluster::http::Problem;
-use yakt_cluster::http::description::refusals;
+use yakt_cluster::http::operation::{Api, Operation, Route};
 use yakt_metadata::{Fields, PartitionHealth, PartitionId, PartitionRecord, Records, TopicRecord};
 
 use super::extract::{Consistency, PageLimit, Query};
@@ -16,8 +17,8 @@ use super::pages::Pages;
 use super::schema::{PartitionPage, READ};
 use crate::service::{PartitionQuery, Service};
 
-refusals! {
-    ListRefusals: READ;
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(GET_PARTITIONS, list::<E>);
 }
 
 /// The condition of a partition.
@@ -34,7 +35,7 @@ enum Condition {
 /// The partitions to list.
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct ListQuery {
+pub struct ListQuery {
     /// Lists only partitions of topics whose names begin with this text.
     prefix: Option<String>,
     /// Lists only partitions in this condition. `belowMinIsr` selects those of `underReplicated` that
@@ -60,23 +61,21 @@ fn after<'de, D: Deserializer<'de>>(
     })
 }
 
-/// List the partitions of all topics
-///
-/// With `health`, this finds the partitions that need attention. An answer has at most `limit`
-/// partitions. It has fewer, or even none, if the node had to examine very many partitions. If the
-/// answer contains `next`, there may be more partitions. Pass that value as `after` to continue.
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/get_partitions",
-    operation_id = "getPartitions",
-    tag = "partitions",
-    params(ListQuery, PageLimit, Consistency),
-    responses(
-        (status = 200, description = "The partitions and their topics.", body = PartitionPage),
-        ListRefusals,
-    )
-))]
-pub(super) async fn list<E: Env>(
+pub const GET_PARTITIONS: Operation<Query<ListQuery, PageLimit, Consistency>, PartitionPage> =
+    Operation::new(Route {
+        path: "/get_partitions",
+        role: Need::Read,
+        tag: "partitions",
+        summary: "List the partitions of all topics",
+        details: "\
+    With `health`, this finds the partitions that need attention. An answer has at most `limit`
+    partitions. It has fewer, or even none, if the node had to examine very many partitions. If the
+    answer contains `next`, there may be more partitions. Pass that value as `after` to continue.",
+        answer: "The partitions and their topics.",
+        ..READ
+    });
+
+async fn list<E: Env>(
     State(service): State<Service<E>>,
     Query(asked, PageLimit { limit }, consistency): Query<ListQuery, PageLimit, Consistency>,
 ) -> Result<Response, Problem> {

@@ -20,6 +20,7 @@ pub(super) const AMBIGUOUS_TOPIC: Code = Code::new(
 );
 
 /// Every error code of the metadata's API, by status.
+#[cfg(test)]
 pub(super) fn codes() -> Vec<Code> {
     let mut codes = [Code::BUILT_IN, &[WRONG_RECORD, AMBIGUOUS_TOPIC]].concat();
     codes.extend(RejectionCode::ALL.iter().copied().map(code_of));

@@ -1,41 +1,37 @@
 //! The endpoints about producer ids.
 
+use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use yakt_base::access::Need;
 use yakt_cluster::env::Env;
 use yakt_cluster::http::Problem;
 use yakt_cluster::http::access::Principal;
-use yakt_cluster::http::description::{BODY, refusals};
+use yakt_cluster::http::operation::{Api, Operation, Route};
+use yakt_metadata::RejectionCode::{
+    BrokerClosed, DuplicateProducer, ProducerIdsExhausted, StaleBrokerEpoch, UnknownBroker,
+};
 use yakt_metadata::{
-    Fields, ProducerId, ProducerIdBlockRecord, ProducerIdsRecord, Record, Records, RejectionCode,
+    Fields, ProducerId, ProducerIdBlockRecord, ProducerIdsRecord, Record, Records, Stamped,
 };
 
 use super::extract::{Consistency, PageLimit, Query};
 use super::owner::check_owner;
 use super::pages::Pages;
 use super::placeholder::ServerField;
-use super::problems::WRONG_RECORD;
+use super::problems::code_of;
 use super::record::{Body, RecordRequest};
-use super::schema::{
-    ProducerEnvelope, ProducerIdBlockEnvelope, ProducerPage, READ, WRITE, rejections,
-};
-use super::write::{Write, WriteParams, creation, replied};
+use super::schema::{ProducerPage, READ, WRITE};
+use super::write::{Write, creation, replied};
 use crate::api::{AllocateProducerIdsRequest, RegisterProducerRequest};
 use crate::service::Service;
 
-refusals! {
-    RegisterRefusals: BODY, [WRONG_RECORD], WRITE,
-        rejections([
-            RejectionCode::UnknownBroker,
-            RejectionCode::BrokerClosed,
-            RejectionCode::DuplicateProducer,
-            RejectionCode::ProducerIdsExhausted,
-        ]);
-    AllocateRefusals: BODY, WRITE,
-        rejections([RejectionCode::StaleBrokerEpoch, RejectionCode::ProducerIdsExhausted]);
-    ListRefusals: READ;
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(REGISTER_PRODUCER, register::<E>);
+    api.add(ALLOCATE_PRODUCER_IDS, allocate::<E>);
+    api.add(GET_PRODUCERS, list::<E>);
 }
 
 impl RecordRequest for RegisterProducerRequest {
@@ -44,55 +40,51 @@ impl RecordRequest for RegisterProducerRequest {
         &[("brokerEpoch", ServerField::Ignored), ("producerId", ServerField::Number)];
 }
 
-type RegistrationBody = Body<RegisterProducerRequest>;
+pub const REGISTER_PRODUCER: Operation<
+    Body<RegisterProducerRequest>,
+    Json<Stamped<ProducerIdsRecord>>,
+> = Operation::new(Route {
+    path: "/register_producer",
+    role: Need::WriteOrBroker,
+    tag: "producers",
+    summary: "Give a broker a producer id",
+    status: 201,
+    answer: "The record. A majority has it on disk.",
+    refusals: &[
+        code_of(UnknownBroker),
+        code_of(BrokerClosed),
+        code_of(DuplicateProducer),
+        code_of(ProducerIdsExhausted),
+    ],
+    ..WRITE
+});
 
-/// Give a broker a producer id
-#[cfg_attr(test, utoipa::path(
-    post,
-    path = "/register_producer",
-    operation_id = "registerProducer",
-    tag = "producers",
-    params(WriteParams),
-    request_body = inline(RegistrationBody),
-    responses(
-        (
-            status = 201,
-            description = "The record. A majority has it on disk.",
-            body = ProducerEnvelope
-        ),
-        RegisterRefusals,
-    )
-))]
-pub(super) async fn register<E: Env>(
+async fn register<E: Env>(
     State(service): State<Service<E>>,
     caller: Principal,
-    Body(request, options): RegistrationBody,
+    Body(request, options): Body<RegisterProducerRequest>,
 ) -> Result<Response, Problem> {
     check_owner(&service, &caller, request.broker_id).await?;
     let status = creation(&options);
     replied(status, service.register_producer(request, options).await?)
 }
 
-/// Give a broker a block of 1000 producer ids
-///
-/// The broker issues these ids itself, without a request for each producer.
-#[cfg_attr(test, utoipa::path(
-    post,
-    path = "/allocate_producer_ids",
-    operation_id = "allocateProducerIds",
-    tag = "producers",
-    params(WriteParams),
-    request_body = inline(AllocateProducerIdsRequest),
-    responses(
-        (
-            status = 201,
-            description = "The block. A majority has it on disk.",
-            body = ProducerIdBlockEnvelope
-        ),
-        AllocateRefusals,
-    )
-))]
-pub(super) async fn allocate<E: Env>(
+pub const ALLOCATE_PRODUCER_IDS: Operation<
+    Write<AllocateProducerIdsRequest>,
+    Json<Stamped<ProducerIdBlockRecord>>,
+> = Operation::new(Route {
+    path: "/allocate_producer_ids",
+    role: Need::Broker,
+    tag: "producers",
+    summary: "Give a broker a block of 1000 producer ids",
+    details: "The broker issues these ids itself, without a request for each producer.",
+    status: 201,
+    answer: "The block. A majority has it on disk.",
+    refusals: &[code_of(StaleBrokerEpoch), code_of(ProducerIdsExhausted)],
+    ..WRITE
+});
+
+async fn allocate<E: Env>(
     State(service): State<Service<E>>,
     caller: Principal,
     Write(request, options): Write<AllocateProducerIdsRequest>,
@@ -105,25 +97,26 @@ pub(super) async fn allocate<E: Env>(
 /// The producers to list.
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct ListQuery {
+pub struct ListQuery {
     /// Lists only producers with higher ids: the `next` of the last answer.
     #[param(value_type = Option<ProducerId>)]
     after: Option<ProducerId>,
 }
 
-/// List the producers by id
-///
-/// An answer has at most `limit` producers. If there are more, the answer contains `next`. Pass
-/// that value as `after` to continue.
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/get_producers",
-    operation_id = "getProducers",
-    tag = "producers",
-    params(ListQuery, PageLimit, Consistency),
-    responses((status = 200, description = "The producers.", body = ProducerPage), ListRefusals)
-))]
-pub(super) async fn list<E: Env>(
+pub const GET_PRODUCERS: Operation<Query<ListQuery, PageLimit, Consistency>, ProducerPage> =
+    Operation::new(Route {
+        path: "/get_producers",
+        role: Need::Read,
+        tag: "producers",
+        summary: "List the producers by id",
+        details: "\
+    An answer has at most `limit` producers. If there are more, the answer contains `next`. Pass
+    that value as `after` to continue.",
+        answer: "The producers.",
+        ..READ
+    });
+
+async fn list<E: Env>(
     State(service): State<Service<E>>,
     Query(ListQuery { after }, PageLimit { limit }, query): Query<
         ListQuery,

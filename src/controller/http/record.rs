@@ -3,13 +3,14 @@
 use axum::extract::{FromRequest, Request};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
+use utoipa::ToSchema;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::extensions::Extensions;
 use utoipa::openapi::schema::{AnyOfBuilder, Object, ObjectBuilder, Schema, SchemaType, Type};
-use utoipa::{PartialSchema, ToSchema};
 use yakt_base::quote::quoted;
 use yakt_cluster::env::Env;
 use yakt_cluster::http::fields::{Reading, names_of};
+use yakt_cluster::http::operation::{Draft, Input};
 use yakt_cluster::http::{Code, Problem};
 use yakt_metadata::Fields;
 
@@ -40,7 +41,7 @@ pub(super) trait RecordRequest: DeserializeOwned + ToSchema {
 const ENVELOPE: [&str; 4] = ["type", "name", "fields", "timestamp"];
 
 /// A write whose body is a [`RecordRequest`].
-pub(super) struct Body<T>(pub(super) T, pub(super) WriteOptions);
+pub struct Body<T>(pub(super) T, pub(super) WriteOptions);
 
 impl<E: Env, T: RecordRequest> FromRequest<Service<E>> for Body<T> {
     type Rejection = Problem;
@@ -119,8 +120,10 @@ fn check_name<R: Fields>(envelope: &Map<String, Value>) -> Result<(), Problem> {
 }
 
 /// The schema accepts both the flat fields and the envelope.
-impl<T: RecordRequest> PartialSchema for Body<T> {
-    fn schema() -> RefOr<Schema> {
+impl<T: RecordRequest> Input for Body<T> {
+    type Body = T;
+
+    fn describe(draft: &mut Draft) {
         let name =
             ObjectBuilder::new().schema_type(Type::String).enum_values(Some([T::Record::NAME]));
         let misplaced = names_of::<T>().iter().filter(|field| !ENVELOPE.contains(field));
@@ -137,19 +140,15 @@ impl<T: RecordRequest> PartialSchema for Body<T> {
         // A body with a member `fields` is an envelope.
         let not_an_envelope = json!({ "required": ["fields"] });
         flat.extensions.get_or_insert_default().insert("not".to_owned(), not_an_envelope);
-        AnyOfBuilder::new().item(Schema::Object(flat)).item(envelope).into()
+        draft.body(&json!(AnyOfBuilder::new().item(Schema::Object(flat)).item(envelope).build()));
+        draft.refuse(&[WRONG_RECORD]);
+        draft.add_parts_of::<T>();
     }
 }
 
 /// A member of an envelope that the server does not read.
 fn ignored() -> ObjectBuilder {
     ObjectBuilder::new().schema_type(SchemaType::AnyValue).description(Some("Ignored."))
-}
-
-impl<T: RecordRequest> ToSchema for Body<T> {
-    fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
-        T::schemas(schemas);
-    }
 }
 
 /// The schema of `T`, an object, with its placeholders and the constraint of

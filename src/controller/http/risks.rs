@@ -2,40 +2,39 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
+use yakt_base::access::Need;
 use yakt_cluster::env::Env;
-use yakt_cluster::http::description::{BODY, refusals};
+use yakt_cluster::http::operation::{Api, Operation, Route};
 use yakt_cluster::http::{Code, Problem};
-use yakt_metadata::{Command, RejectionCode};
+use yakt_metadata::Command;
+use yakt_metadata::RejectionCode::{BrokerClosed, IllegalStatus, KafkaModeOff, UnknownBroker};
 
-use super::schema::{WRITE, rejections};
-use super::write::{Write, WriteParams};
+use super::problems::code_of;
+use super::schema::WRITE;
+use super::write::Write;
 use crate::api::{AlterElectionRuleRequest, DismissBrokerRequest};
 use crate::service::Service;
 
-refusals! {
-    RuleRefusals: BODY, WRITE, [Code::UPGRADE_NEEDED], rejections([RejectionCode::KafkaModeOff]);
-    DismissRefusals: BODY, WRITE, [Code::UPGRADE_NEEDED], rejections([
-        RejectionCode::KafkaModeOff,
-        RejectionCode::UnknownBroker,
-        RejectionCode::BrokerClosed,
-        RejectionCode::IllegalStatus,
-    ]);
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(ALTER_ELECTION_RULE, alter_rule::<E>);
+    api.add(DISMISS_BROKER, dismiss::<E>);
 }
 
-/// Choose the rule for elections after crashes
-///
-/// With `kafka`, a replica that has crashed may lead without a comparison of logs. This can lose
-/// acknowledged messages. `/describe_health` shows the present rule.
-#[cfg_attr(test, utoipa::path(
-    post,
-    path = "/alter_election_rule",
-    operation_id = "alterElectionRule",
-    tag = "kafka",
-    params(WriteParams),
-    request_body = inline(AlterElectionRuleRequest),
-    responses((status = 204, description = "A majority has the change on disk."), RuleRefusals)
-))]
-pub(super) async fn alter_rule<E: Env>(
+pub const ALTER_ELECTION_RULE: Operation<Write<AlterElectionRuleRequest>, ()> =
+    Operation::new(Route {
+        path: "/alter_election_rule",
+        role: Need::Admin,
+        tag: "kafka",
+        summary: "Choose the rule for elections after crashes",
+        details: "\
+    With `kafka`, a replica that has crashed may lead without a comparison of logs. This can lose
+    acknowledged messages. `/describe_health` shows the present rule.",
+        answer: "A majority has the change on disk.",
+        refusals: &[Code::UPGRADE_NEEDED, code_of(KafkaModeOff)],
+        ..WRITE
+    });
+
+async fn alter_rule<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<AlterElectionRuleRequest>,
 ) -> Result<StatusCode, Problem> {
@@ -43,20 +42,26 @@ pub(super) async fn alter_rule<E: Env>(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Give up the lost changes that a broker has
-///
-/// This ends the problem `lost_records` of that broker. The broker must then restart without its
-/// metadata, and deletes the topics that only the lost changes have created.
-#[cfg_attr(test, utoipa::path(
-    post,
-    path = "/dismiss_broker",
-    operation_id = "dismissBroker",
-    tag = "kafka",
-    params(WriteParams),
-    request_body = inline(DismissBrokerRequest),
-    responses((status = 204, description = "A majority has the change on disk."), DismissRefusals)
-))]
-pub(super) async fn dismiss<E: Env>(
+pub const DISMISS_BROKER: Operation<Write<DismissBrokerRequest>, ()> = Operation::new(Route {
+    path: "/dismiss_broker",
+    role: Need::Admin,
+    tag: "kafka",
+    summary: "Give up the lost changes that a broker has",
+    details: "\
+    This ends the problem `lost_records` of that broker. The broker must then restart without its
+    metadata, and deletes the topics that only the lost changes have created.",
+    answer: "A majority has the change on disk.",
+    refusals: &[
+        code_of(UnknownBroker),
+        Code::UPGRADE_NEEDED,
+        code_of(KafkaModeOff),
+        code_of(BrokerClosed),
+        code_of(IllegalStatus),
+    ],
+    ..WRITE
+});
+
+async fn dismiss<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<DismissBrokerRequest>,
 ) -> Result<StatusCode, Problem> {

@@ -1,6 +1,6 @@
-//! Schemas and error lists shared by the descriptions of several endpoints. The schemas cover
-//! record envelopes and streamed answers.
+//! The defaults of operations, and the schemas of the answers that have no type of their own.
 
+use axum::Json;
 use serde_json::{Map, json};
 use utoipa::openapi::schema::{
     ArrayBuilder, ObjectBuilder, OneOfBuilder, Schema, SchemaType, Type,
@@ -9,62 +9,49 @@ use utoipa::openapi::{Ref, RefOr};
 use utoipa::{PartialSchema, ToSchema};
 use yakt_base::machine::Timestamp;
 use yakt_cluster::http::Code;
+use yakt_cluster::http::operation::{Draft, GET, Output, POST, Route};
 use yakt_metadata::{
     Audience, ConfigRecord, DeletedBroker, DeletedPartition, DeletedTopic, FeatureLevelRecord,
     Fields, PartitionRecord, ProducerIdBlockRecord, ProducerIdsRecord, RegisterBrokerRecord,
-    RegistrationChangeBrokerRecord, RejectionCode, RemoveTopicRecord, SnapshotKind, Stamped, State,
-    TopicRecord,
+    RejectionCode, SnapshotKind, Stamped, State, TopicRecord,
 };
 
 use super::problems::code_of;
+use crate::api::Page;
 
-/// An alias for a record's envelope, because `utoipa` takes the name of a schema from a type
-/// without parameters.
-pub(super) type BrokerEnvelope = Stamped<RegisterBrokerRecord>;
-/// See [`BrokerEnvelope`].
-pub(super) type RegistrationChangeEnvelope = Stamped<RegistrationChangeBrokerRecord>;
-/// See [`BrokerEnvelope`].
-pub(super) type TopicEnvelope = Stamped<TopicRecord>;
-/// See [`BrokerEnvelope`].
-pub(super) type PartitionEnvelope = Stamped<PartitionRecord>;
-/// See [`BrokerEnvelope`].
-pub(super) type ProducerEnvelope = Stamped<ProducerIdsRecord>;
-/// See [`BrokerEnvelope`].
-pub(super) type ProducerIdBlockEnvelope = Stamped<ProducerIdBlockRecord>;
-/// See [`BrokerEnvelope`].
-pub(super) type RemovedTopicEnvelope = Stamped<RemoveTopicRecord>;
-/// See [`BrokerEnvelope`].
-pub(super) type ConfigEnvelope = Stamped<ConfigRecord>;
-/// See [`BrokerEnvelope`].
-pub(super) type FeatureEnvelope = Stamped<FeatureLevelRecord>;
+/// The defaults of a change of the metadata.
+pub(super) const WRITE: Route = Route {
+    is_keyed: true,
+    common_refusals: &[
+        code_of(RejectionCode::NotInControl),
+        Code::QUOTA_EXCEEDED,
+        Code::STARTING,
+        Code::INVALID_IDEMPOTENCY_KEY,
+        Code::IDEMPOTENCY_KEY_REUSED,
+        Code::INTERNAL,
+        Code::NO_LEADER,
+        Code::OVERLOADED,
+        Code::OUTCOME_UNKNOWN,
+    ],
+    ..POST
+};
 
-/// Errors of every change of the metadata.
-pub(super) const WRITE: [Code; 10] = [
-    code_of(RejectionCode::NotInControl),
-    Code::QUOTA_EXCEEDED,
-    Code::INVALID_QUERY,
-    Code::STARTING,
-    Code::INVALID_IDEMPOTENCY_KEY,
-    Code::IDEMPOTENCY_KEY_REUSED,
-    Code::INTERNAL,
-    Code::NO_LEADER,
-    Code::OVERLOADED,
-    Code::OUTCOME_UNKNOWN,
-];
-
-/// Errors of every read of the metadata.
-pub(super) const READ: [Code; 5] =
-    [Code::INVALID_QUERY, Code::INTERNAL, Code::NO_LEADER, Code::OVERLOADED, Code::STARTING];
-
-/// Rejections by the state machine, for [`refusals!`].
-pub(super) fn rejections<const N: usize>(codes: [RejectionCode; N]) -> [Code; N] {
-    codes.map(code_of)
-}
+/// The defaults of a read of the metadata.
+pub(super) const READ: Route = Route {
+    common_refusals: &[
+        Code::INVALID_QUERY,
+        Code::INTERNAL,
+        Code::NO_LEADER,
+        Code::OVERLOADED,
+        Code::STARTING,
+    ],
+    ..GET
+};
 
 macro_rules! lists {
     ($($(#[doc = $description:literal])+ $name:ident: $records:expr, next: $next:expr;)+) => {$(
         $(#[doc = $description])+
-        pub(super) struct $name;
+        pub struct $name;
 
         impl PartialSchema for $name {
             fn schema() -> RefOr<Schema> {
@@ -73,6 +60,14 @@ macro_rules! lists {
         }
 
         impl ToSchema for $name {}
+
+        impl Output for $name {
+            type Value = Page;
+
+            fn describe(draft: &mut Draft) {
+                Json::<Self>::describe(draft);
+            }
+        }
     )+};
 }
 
@@ -120,10 +115,10 @@ fn list(description: &str, records: &[&'static str], next: Option<&str>) -> RefO
 }
 
 /// Describes the answer to a polling broker.
-pub(super) struct BrokerAnswer;
+pub struct BrokerAnswer;
 
 /// Describes the answer to a polling client.
-pub(super) struct ClientAnswer;
+pub struct ClientAnswer;
 
 macro_rules! answers {
     ($($name:ident: $audience:expr;)+) => {$(

@@ -2,34 +2,36 @@
 
 use axum::Json;
 use axum::extract::State;
+use yakt_base::access::Need;
 use yakt_cluster::env::Env;
-use yakt_cluster::http::description::{BODY, refusals};
+use yakt_cluster::http::operation::{Api, JsonList, Operation, Route};
 use yakt_cluster::http::sharing::step_aside;
 use yakt_cluster::http::{Code, Problem};
-use yakt_metadata::RejectionCode;
+use yakt_metadata::RejectionCode::{KafkaModeOff, UnknownCredential};
 
 use super::extract::{Consistency, Query};
-use super::schema::{READ, WRITE, rejections};
-use super::write::{Incoming, WriteParams};
+use super::problems::code_of;
+use super::schema::{READ, WRITE};
+use super::write::{Incoming, Write};
 use crate::api::{AlterScramUserRequest, ScramUser};
 use crate::service::{Service, scram_users};
 
-refusals! {
-    ListRefusals: READ;
-    AlterRefusals: BODY, WRITE, [Code::UPGRADE_NEEDED],
-        rejections([RejectionCode::KafkaModeOff, RejectionCode::UnknownCredential]);
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(GET_SCRAM_USERS, list::<E>);
+    api.add(ALTER_SCRAM_USER, alter::<E>);
 }
 
-/// List Kafka's SCRAM users
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/get_scram_users",
-    operation_id = "getScramUsers",
-    tag = "kafka",
-    params(Consistency),
-    responses((status = 200, description = "The users, by name.", body = Vec<ScramUser>), ListRefusals)
-))]
-pub(super) async fn list<E: Env>(
+pub const GET_SCRAM_USERS: Operation<Query<Consistency>, JsonList<ScramUser>> =
+    Operation::new(Route {
+        path: "/get_scram_users",
+        role: Need::Admin,
+        tag: "kafka",
+        summary: "List Kafka's SCRAM users",
+        answer: "The users, by name.",
+        ..READ
+    });
+
+async fn list<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,
 ) -> Result<Json<Vec<ScramUser>>, Problem> {
@@ -38,20 +40,20 @@ pub(super) async fn list<E: Env>(
     Ok(Json(scram_users(&view.state)))
 }
 
-/// Set or delete the password of a SCRAM user
-///
-/// The cluster stores salted keys, and not the password. Brokers check their clients with these keys,
-/// and nodes check SASL PLAIN with them.
-#[cfg_attr(test, utoipa::path(
-    post,
-    path = "/alter_scram_user",
-    operation_id = "alterScramUser",
-    tag = "kafka",
-    params(WriteParams),
-    request_body = inline(AlterScramUserRequest),
-    responses((status = 204, description = "A majority has the change on disk."), AlterRefusals)
-))]
-pub(super) async fn alter<E: Env>(
+pub const ALTER_SCRAM_USER: Operation<Write<AlterScramUserRequest>, ()> = Operation::new(Route {
+    path: "/alter_scram_user",
+    role: Need::Admin,
+    tag: "kafka",
+    summary: "Set or delete the password of a SCRAM user",
+    details: "\
+    The cluster stores salted keys, and not the password. Brokers check their clients with these keys,
+    and nodes check SASL PLAIN with them.",
+    answer: "A majority has the change on disk.",
+    refusals: &[code_of(UnknownCredential), Code::UPGRADE_NEEDED, code_of(KafkaModeOff)],
+    ..WRITE
+});
+
+async fn alter<E: Env>(
     State(service): State<Service<E>>,
     request: axum::extract::Request,
 ) -> Result<axum::http::StatusCode, Problem> {

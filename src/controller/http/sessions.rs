@@ -2,43 +2,48 @@
 
 use axum::Json;
 use axum::extract::State;
+use yakt_base::access::Need;
 use yakt_cluster::audit::Visit;
 use yakt_cluster::env::Env;
 use yakt_cluster::http::access::Principal;
-use yakt_cluster::http::description::{BODY, refusals};
-use yakt_cluster::http::validation::Validation;
+use yakt_cluster::http::operation::{Api, Operation, POST, Route};
 use yakt_cluster::http::{Code, Problem};
-use yakt_metadata::RejectionCode;
+use yakt_metadata::RejectionCode::{HarmsKafka, NotInControl, StaleBrokerEpoch};
 
 use super::owner::check_owner;
-use super::schema::rejections;
+use super::problems::code_of;
 use super::write::Write;
 use crate::api::{HeartbeatAnswer, HeartbeatRequest};
 use crate::service::Service;
 
-refusals! {
-    HeartbeatRefusals: BODY, [Code::INVALID_QUERY, Code::INVALID_IDEMPOTENCY_KEY, Code::INTERNAL, Code::NO_LEADER, Code::STARTING],
-        rejections([RejectionCode::StaleBrokerEpoch, RejectionCode::HarmsKafka, RejectionCode::NotInControl]);
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(BROKER_HEARTBEAT, heartbeat::<E>);
 }
 
-/// Renew a broker's session
-///
-/// A broker sends this several times in each session timeout. A newly registered broker becomes
-/// ALIVE with its first heartbeat after it has caught up. If the heartbeats stop, the broker is
-/// fenced. For a controlled shutdown, a broker sends `wantShutDown` until `shouldShutDown` is true.
-#[cfg_attr(test, utoipa::path(
-    post,
-    path = "/broker_heartbeat",
-    operation_id = "brokerHeartbeat",
-    tag = "brokers",
-    params(Validation),
-    request_body = inline(HeartbeatRequest),
-    responses(
-        (status = 200, description = "The state of the broker.", body = HeartbeatAnswer),
-        HeartbeatRefusals,
-    )
-))]
-pub(super) async fn heartbeat<E: Env>(
+pub const BROKER_HEARTBEAT: Operation<Write<HeartbeatRequest>, Json<HeartbeatAnswer>> =
+    Operation::new(Route {
+        path: "/broker_heartbeat",
+        role: Need::Broker,
+        tag: "brokers",
+        summary: "Renew a broker's session",
+        details: "\
+    A broker sends this several times in each session timeout. A newly registered broker becomes
+    ALIVE with its first heartbeat after it has caught up. If the heartbeats stop, the broker is
+    fenced. For a controlled shutdown, a broker sends `wantShutDown` until `shouldShutDown` is true.",
+        answer: "The state of the broker.",
+        refusals: &[
+            Code::INVALID_IDEMPOTENCY_KEY,
+            code_of(StaleBrokerEpoch),
+            code_of(HarmsKafka),
+            code_of(NotInControl),
+            Code::INTERNAL,
+            Code::NO_LEADER,
+            Code::STARTING,
+        ],
+        ..POST
+    });
+
+async fn heartbeat<E: Env>(
     State(service): State<Service<E>>,
     caller: Principal,
     Write(request, options): Write<HeartbeatRequest>,

@@ -3,26 +3,29 @@
 use axum::Json;
 use axum::extract::State;
 use serde::Deserialize;
+use yakt_base::access::Need;
 use yakt_cluster::env::Env;
 use yakt_cluster::http::Problem;
-use yakt_cluster::http::description::refusals;
-use yakt_metadata::{BrokerId, RejectionCode};
+use yakt_cluster::http::operation::{Api, Operation, Route};
+use yakt_metadata::BrokerId;
+use yakt_metadata::RejectionCode::{NotInControl, UnknownBroker};
 
 use super::extract::Query;
 use super::overview::broker_ids;
-use super::schema::{READ, rejections};
+use super::problems::code_of;
+use super::schema::READ;
 use crate::api::{StopAnswer, StopQuestion};
 use crate::service::Service;
 
-refusals! {
-    StopRefusals: READ, rejections([RejectionCode::UnknownBroker, RejectionCode::NotInControl]);
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(CAN_STOP_BROKERS, can_stop::<E>);
 }
 
 /// The brokers that are to stop.
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct StopQuery {
+pub struct StopQuery {
     /// The ids of the brokers that would be down at the same time, separated by commas.
     #[param(value_type = String, pattern = "^[0-9]{1,9}(,[0-9]{1,9})*$", example = "1")]
     #[serde(deserialize_with = "broker_ids")]
@@ -32,20 +35,21 @@ pub(super) struct StopQuery {
     accept_unavoidable: Option<bool>,
 }
 
-/// Ask whether brokers can stop
-///
-/// The answer names the partitions that would go offline, or refuse writes with `acks=all`. A yes
-/// waits for a new heartbeat of every other active broker, for at most 10 s. The read is always
-/// linearizable, and reserves nothing.
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/can_stop_brokers",
-    operation_id = "canStopBrokers",
-    tag = "brokers",
-    params(StopQuery),
-    responses((status = 200, description = "Yes or no: see `canStop`.", body = StopAnswer), StopRefusals)
-))]
-pub(super) async fn can_stop<E: Env>(
+pub const CAN_STOP_BROKERS: Operation<Query<StopQuery>, Json<StopAnswer>> = Operation::new(Route {
+    path: "/can_stop_brokers",
+    role: Need::Read,
+    tag: "brokers",
+    summary: "Ask whether brokers can stop",
+    details: "\
+    The answer names the partitions that would go offline, or refuse writes with `acks=all`. A yes
+    waits for a new heartbeat of every other active broker, for at most 10 s. The read is always
+    linearizable, and reserves nothing.",
+    answer: "Yes or no: see `canStop`.",
+    refusals: &[code_of(UnknownBroker), code_of(NotInControl)],
+    ..READ
+});
+
+async fn can_stop<E: Env>(
     State(service): State<Service<E>>,
     Query(StopQuery { brokers, accept_unavoidable }, ..): Query<StopQuery>,
 ) -> Result<Json<StopAnswer>, Problem> {

@@ -1,106 +1,96 @@
 //! The endpoints about topics.
 
+use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use yakt_base::access::Need;
 use yakt_base::quote::quoted;
 use yakt_cluster::env::Env;
-use yakt_cluster::http::description::{BODY, refusals};
-use yakt_cluster::http::validation::WITHOUT_BODY;
-use yakt_cluster::http::{Code, Problem};
+use yakt_cluster::http::Problem;
+use yakt_cluster::http::operation::{Api, Operation, Route, TextPath};
+use yakt_metadata::RejectionCode::{
+    CollidingTopicName, DuplicateTopic, DuplicateUuid, HarmsKafka, InvalidAssignment,
+    InvalidConfig, InvalidPartitionCount, InvalidReplicationFactor, PolicyViolation,
+    TooManyPartitions, TopicDeletionDisabled, UnknownTopic,
+};
 use yakt_metadata::{
-    Fields, PartitionId, PartitionRecord, Record, Records, RejectionCode, TopicRecord,
+    Fields, PartitionId, PartitionRecord, Record, Records, RemoveTopicRecord, Stamped, TopicRecord,
 };
 
 use super::answer::answer;
 use super::extract::{Consistency, PageLimit, PathText, Query};
 use super::pages::Pages;
-use super::problems::code_of;
-use super::problems::{AMBIGUOUS_TOPIC, WRONG_RECORD};
+use super::problems::{AMBIGUOUS_TOPIC, code_of};
 use super::record::{Body, RecordRequest};
-use super::schema::{
-    PartitionEnvelope, READ, RemovedTopicEnvelope, TopicAndPartitions, TopicEnvelope, TopicList,
-    WRITE, rejections,
-};
-use super::write::{Bare, Write, WriteParams, changed, creation, replied};
+use super::schema::{READ, TopicAndPartitions, TopicList, WRITE};
+use super::write::{Bare, Write, changed, creation, replied};
 use crate::api::{CreatePartitionsRequest, CreateTopicRequest};
 use crate::service::{Service, find_topic};
 
-/// Rejections that concern the brokers of new partitions.
-const PLACEMENT: [RejectionCode; 5] = [
-    RejectionCode::InvalidPartitionCount,
-    RejectionCode::InvalidReplicationFactor,
-    RejectionCode::InvalidAssignment,
-    RejectionCode::TooManyPartitions,
-    RejectionCode::PolicyViolation,
-];
-
-refusals! {
-    CreateRefusals: BODY, [WRONG_RECORD], WRITE,
-        rejections(PLACEMENT),
-        rejections([
-            RejectionCode::DuplicateTopic,
-            RejectionCode::DuplicateUuid,
-            RejectionCode::CollidingTopicName,
-            RejectionCode::InvalidConfig,
-            RejectionCode::HarmsKafka,
-        ]);
-    ByNameRefusals: READ, [Code::INVALID_PATH], rejections([RejectionCode::UnknownTopic]);
-    DescribeRefusals: READ, [Code::INVALID_PATH, AMBIGUOUS_TOPIC], rejections([RejectionCode::UnknownTopic]);
-    ListRefusals: READ;
-    CreatePartitionsRefusals: BODY, WRITE, rejections(PLACEMENT),
-        rejections([RejectionCode::UnknownTopic]);
-    DeleteRefusals: [Code::INVALID_PATH, AMBIGUOUS_TOPIC], WITHOUT_BODY, WRITE,
-        rejections([
-            RejectionCode::UnknownTopic,
-            RejectionCode::TopicDeletionDisabled,
-            RejectionCode::PolicyViolation,
-        ]);
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(CREATE_TOPIC, create::<E>);
+    api.add(GET_TOPIC_BY_NAME, by_name::<E>);
+    api.add(GET_TOPICS, list::<E>);
+    api.add(DESCRIBE_TOPIC, describe::<E>);
+    api.add(CREATE_PARTITIONS, add_partitions::<E>);
+    api.add(DELETE_TOPIC, delete::<E>);
 }
 
 impl RecordRequest for CreateTopicRequest {
     type Record = TopicRecord;
 }
 
-type TopicBody = Body<CreateTopicRequest>;
+pub const CREATE_TOPIC: Operation<Body<CreateTopicRequest>, Json<Stamped<TopicRecord>>> =
+    Operation::new(Route {
+        path: "/create_topic",
+        role: Need::Write,
+        tag: "topics",
+        summary: "Create a topic",
+        details: "\
+    Without `partitions`, `replicationFactor` and `assignments`, the topic has no partitions. Then
+    add them one by one with `/create_partition`.",
+        status: 201,
+        answer: "The record. A majority has it on disk.",
+        refusals: &[
+            code_of(InvalidPartitionCount),
+            code_of(InvalidReplicationFactor),
+            code_of(InvalidAssignment),
+            code_of(TooManyPartitions),
+            code_of(InvalidConfig),
+            code_of(PolicyViolation),
+            code_of(DuplicateTopic),
+            code_of(DuplicateUuid),
+            code_of(CollidingTopicName),
+            code_of(HarmsKafka),
+        ],
+        ..WRITE
+    });
 
-/// Create a topic
-///
-/// Without `partitions`, `replicationFactor` and `assignments`, the topic has no partitions. Then
-/// add them one by one with `/create_partition`.
-#[cfg_attr(test, utoipa::path(
-    post,
-    path = "/create_topic",
-    operation_id = "createTopic",
-    tag = "topics",
-    params(WriteParams),
-    request_body = inline(TopicBody),
-    responses(
-        (status = 201, description = "The record. A majority has it on disk.", body = TopicEnvelope),
-        CreateRefusals,
-    )
-))]
-pub(super) async fn create<E: Env>(
+async fn create<E: Env>(
     State(service): State<Service<E>>,
-    Body(request, mut options): TopicBody,
+    Body(request, mut options): Body<CreateTopicRequest>,
 ) -> Result<Response, Problem> {
     options.validate_only |= request.validate_only == Some(true);
     let status = creation(&options);
     replied(status, service.create_topic(request, options).await?)
 }
 
-/// Read a topic
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/get_topic_by_name/{topic_name}",
-    operation_id = "getTopicByName",
-    tag = "topics",
-    params(("topic_name" = String, Path, description = "The topic's name."), Consistency),
-    responses((status = 200, description = "The topic.", body = TopicEnvelope), ByNameRefusals)
-))]
-pub(super) async fn by_name<E: Env>(
+pub const GET_TOPIC_BY_NAME: Operation<(TextPath, Query<Consistency>), Json<Stamped<TopicRecord>>> =
+    Operation::new(Route {
+        path: "/get_topic_by_name/{topic_name}",
+        parameter: "The topic's name.",
+        role: Need::Read,
+        tag: "topics",
+        summary: "Read a topic",
+        answer: "The topic.",
+        refusals: &[code_of(UnknownTopic)],
+        ..READ
+    });
+
+async fn by_name<E: Env>(
     State(service): State<Service<E>>,
     PathText(name): PathText,
     Query(query, ..): Query<Consistency>,
@@ -108,7 +98,7 @@ pub(super) async fn by_name<E: Env>(
     let image = query.read(&service).await?;
     let topic = image.state.topic_by_name(&name).ok_or_else(|| {
         let detail = format!("there is no topic {}", quoted(&name));
-        Problem::new(code_of(RejectionCode::UnknownTopic), detail)
+        Problem::new(code_of(UnknownTopic), detail)
     })?;
     answer(StatusCode::OK, &topic)
 }
@@ -116,26 +106,27 @@ pub(super) async fn by_name<E: Env>(
 /// The topics to list.
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct TopicsQuery {
+pub struct TopicsQuery {
     /// Lists only topics whose names begin with this text.
     prefix: Option<String>,
     /// Lists only topics whose names come after this one: the `next` of the last answer.
     after: Option<String>,
 }
 
-/// List topics by name
-///
-/// An answer has at most `limit` topics. If there are more, the answer contains `next`. Pass that
-/// value as `after` to continue.
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/get_topics",
-    operation_id = "getTopics",
-    tag = "topics",
-    params(TopicsQuery, PageLimit, Consistency),
-    responses((status = 200, description = "The topics.", body = TopicList), ListRefusals)
-))]
-pub(super) async fn list<E: Env>(
+pub const GET_TOPICS: Operation<Query<TopicsQuery, PageLimit, Consistency>, TopicList> =
+    Operation::new(Route {
+        path: "/get_topics",
+        role: Need::Read,
+        tag: "topics",
+        summary: "List topics by name",
+        details: "\
+    An answer has at most `limit` topics. If there are more, the answer contains `next`. Pass that
+    value as `after` to continue.",
+        answer: "The topics.",
+        ..READ
+    });
+
+async fn list<E: Env>(
     State(service): State<Service<E>>,
     Query(TopicsQuery { prefix, after }, PageLimit { limit }, query): Query<
         TopicsQuery,
@@ -157,37 +148,30 @@ pub(super) async fn list<E: Env>(
 /// The partitions to list.
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct PartitionsQuery {
+pub struct PartitionsQuery {
     /// The first partition to list: the `next` of the last answer. 0 by default.
     #[param(value_type = Option<PartitionId>)]
     first: Option<PartitionId>,
 }
 
-/// Read a topic and its partitions
-///
-/// An answer has at most `limit` partitions. If there are more, the answer contains `next`. Pass
-/// that value as `first` to continue.
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/describe_topic/{topic}",
-    operation_id = "describeTopic",
-    tag = "topics",
-    params(
-        ("topic" = String, Path, description = "The topic's `topicUUID` or name. `urn:uuid:UUID` and `name:NAME` say which."),
-        PartitionsQuery,
-        PageLimit,
-        Consistency,
-    ),
-    responses(
-        (
-            status = 200,
-            description = "The topic, and its partitions by number.",
-            body = TopicAndPartitions
-        ),
-        DescribeRefusals,
-    )
-))]
-pub(super) async fn describe<E: Env>(
+pub const DESCRIBE_TOPIC: Operation<
+    (TextPath, Query<PartitionsQuery, PageLimit, Consistency>),
+    TopicAndPartitions,
+> = Operation::new(Route {
+    path: "/describe_topic/{topic}",
+    parameter: "The topic's `topicUUID` or name. `urn:uuid:UUID` and `name:NAME` say which.",
+    role: Need::Read,
+    tag: "topics",
+    summary: "Read a topic and its partitions",
+    details: "\
+    An answer has at most `limit` partitions. If there are more, the answer contains `next`. Pass
+    that value as `first` to continue.",
+    answer: "The topic, and its partitions by number.",
+    refusals: &[AMBIGUOUS_TOPIC, code_of(UnknownTopic)],
+    ..READ
+});
+
+async fn describe<E: Env>(
     State(service): State<Service<E>>,
     PathText(topic): PathText,
     Query(PartitionsQuery { first }, PageLimit { limit }, query): Query<
@@ -210,24 +194,28 @@ pub(super) async fn describe<E: Env>(
     Pages::of_lists(image.state.last_stamp(), next, lists)?.respond(service.queue()).await
 }
 
-/// Add partitions to a topic
-#[cfg_attr(test, utoipa::path(
-    post,
-    path = "/create_partitions",
-    operation_id = "createPartitions",
-    tag = "topics",
-    params(WriteParams),
-    request_body = inline(CreatePartitionsRequest),
-    responses(
-        (
-            status = 201,
-            description = "The first new partition. A majority has all of them on disk.",
-            body = PartitionEnvelope
-        ),
-        CreatePartitionsRefusals,
-    )
-))]
-pub(super) async fn add_partitions<E: Env>(
+pub const CREATE_PARTITIONS: Operation<
+    Write<CreatePartitionsRequest>,
+    Json<Stamped<PartitionRecord>>,
+> = Operation::new(Route {
+    path: "/create_partitions",
+    role: Need::Write,
+    tag: "topics",
+    summary: "Add partitions to a topic",
+    status: 201,
+    answer: "The first new partition. A majority has all of them on disk.",
+    refusals: &[
+        code_of(InvalidPartitionCount),
+        code_of(InvalidReplicationFactor),
+        code_of(InvalidAssignment),
+        code_of(TooManyPartitions),
+        code_of(UnknownTopic),
+        code_of(PolicyViolation),
+    ],
+    ..WRITE
+});
+
+async fn add_partitions<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<CreatePartitionsRequest>,
 ) -> Result<Response, Problem> {
@@ -235,25 +223,27 @@ pub(super) async fn add_partitions<E: Env>(
     replied(status, service.create_partitions(request, options).await?)
 }
 
-/// Delete a topic with its partitions and configs
-///
-/// A new topic may have the same name.
-#[cfg_attr(test, utoipa::path(
-    method(delete, post),
-    path = "/delete_topic/{topic}",
-    operation_id = "deleteTopic",
-    tag = "topics",
-    params(("topic" = String, Path, description = "The topic's `topicUUID` or name. `urn:uuid:UUID` and `name:NAME` say which."), WriteParams),
-    responses(
-        (
-            status = 200,
-            description = "The deleted topic. A majority has the change on disk.",
-            body = RemovedTopicEnvelope
-        ),
-        DeleteRefusals,
-    )
-))]
-pub(super) async fn delete<E: Env>(
+pub const DELETE_TOPIC: Operation<(TextPath, Bare), Json<Stamped<RemoveTopicRecord>>> =
+    Operation::new(Route {
+        path: "/delete_topic/{topic}",
+        parameter: "The topic's `topicUUID` or name. `urn:uuid:UUID` and `name:NAME` say which.",
+        id: "postDeleteTopic",
+        alias: Some((&Method::DELETE, "deleteTopic")),
+        role: Need::Write,
+        tag: "topics",
+        summary: "Delete a topic with its partitions and configs",
+        details: "A new topic may have the same name.",
+        answer: "The deleted topic. A majority has the change on disk.",
+        refusals: &[
+            AMBIGUOUS_TOPIC,
+            code_of(UnknownTopic),
+            code_of(TopicDeletionDisabled),
+            code_of(PolicyViolation),
+        ],
+        ..WRITE
+    });
+
+async fn delete<E: Env>(
     State(service): State<Service<E>>,
     PathText(topic): PathText,
     Bare(options): Bare,

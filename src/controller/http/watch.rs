@@ -39,7 +39,7 @@ use yakt_base::machine::Replicated;
 use yakt_base::probe::buggify;
 use yakt_cluster::env::{Env, rt};
 use yakt_cluster::http::access::Principal;
-use yakt_cluster::http::description::refusals;
+use yakt_cluster::http::operation::{Api, Draft, Input, NoBody, Operation, Output, Route};
 use yakt_cluster::http::{Code, Problem, events};
 use yakt_metadata::{Batch, RecordOffset, State as Metadata};
 
@@ -80,15 +80,15 @@ const SLOW_READ: Duration = Duration::from_millis(300);
 /// sides notice a broken connection.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
 
-refusals! {
-    WatchRefusals: READ, [Code::INVALID_PATH];
+pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
+    api.add(WATCH, watch::<E>);
 }
 
 /// One event of a stream.
 #[derive(ToSchema)]
 #[schema(examples(json!({ "event": "snapshot", "id": "0", "data": "{\"offset\":812}" })))]
 #[expect(dead_code, reason = "it describes a text format")]
-struct ServerSentEvent {
+pub struct ServerSentEvent {
     /// `batch`, `snapshot`, `objects`, `ready`, `progress`, `incomplete` or `end`.
     event: String,
     /// The offset to continue from.
@@ -97,41 +97,51 @@ struct ServerSentEvent {
     data: String,
 }
 
-/// Watch the records of the metadata
-///
-/// The answer is an endless stream of Server-Sent Events. Each `batch` has the records of one
-/// command. If the records after the offset are no longer kept, the stream begins with a snapshot:
-/// the events `snapshot`, `objects` and `ready`. The `id` of an event is the offset to continue
-/// from. Send it in the path or in the `Last-Event-ID` header. A node that loses contact with the
-/// cluster ends the stream within five seconds. With `Accept: text/event-stream`, a stream with only
-/// an `end` event takes the place of each 503, so that a browser connects again.
-#[cfg_attr(test, utoipa::path(
-    get,
-    path = "/watch/{offset}",
-    operation_id = "watch",
-    tag = "polling",
-    params(
-        (
-            "offset" = RecordOffset, Path,
-            description = "The `id` of the last event, or 0 for the first request."
-        ),
-        (
-            "Last-Event-ID" = Option<RecordOffset>, Header,
-            description = "Replaces the offset in the path. Browsers send it when they reconnect."
-        ),
-        WatchQuery,
-    ),
-    responses(
-        (
-            status = 200,
-            description = "The stream.",
-            body = ServerSentEvent,
-            content_type = "text/event-stream"
-        ),
-        WatchRefusals,
-    )
-))]
-pub(super) async fn watch<E: Env>(
+impl Output for ServerSentEvent {
+    type Value = NoBody;
+
+    fn describe(draft: &mut Draft) {
+        let schema = draft.reference::<Self>();
+        draft.answer("text/event-stream", Some(&schema));
+    }
+}
+
+/// The offset at which a stream begins.
+pub struct Start;
+
+impl Input for Start {
+    type Body = NoBody;
+
+    fn describe(draft: &mut Draft) {
+        let offset = draft.reference::<RecordOffset>();
+        draft.path(&offset);
+        let description = "Replaces the offset in the path. Browsers send it when they reconnect.";
+        draft.header(
+            "Last-Event-ID",
+            description,
+            &json!({ "oneOf": [offset, { "type": "null" }] }),
+        );
+    }
+}
+
+pub const WATCH: Operation<(Start, Query<WatchQuery>), ServerSentEvent> = Operation::new(Route {
+    path: "/watch/{offset}",
+    parameter: "The `id` of the last event, or 0 for the first request.",
+    role: Need::Read,
+    tag: "polling",
+    summary: "Watch the records of the metadata",
+    details: "\
+    The answer is an endless stream of Server-Sent Events. Each `batch` has the records of one
+    command. If the records after the offset are no longer kept, the stream begins with a snapshot:
+    the events `snapshot`, `objects` and `ready`. The `id` of an event is the offset to continue
+    from. Send it in the path or in the `Last-Event-ID` header. A node that loses contact with the
+    cluster ends the stream within five seconds. With `Accept: text/event-stream`, a stream with only
+    an `end` event takes the place of each 503, so that a browser connects again.",
+    answer: "The stream.",
+    ..READ
+});
+
+async fn watch<E: Env>(
     State(service): State<Service<E>>,
     PathText(offset): PathText,
     caller: Principal,

@@ -19,7 +19,7 @@ use crate::service::{FeedStart, Origin, Selection};
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct WatchQuery {
+pub struct WatchQuery {
     /// The names of records, separated by commas, such as `PartitionRecord,TopicRecord`. By
     /// default, all records.
     #[param(schema_with = names_schema)]

@@ -5,49 +5,21 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value};
-use utoipa::IntoParams;
-use utoipa::openapi::Required;
-use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
-use utoipa::openapi::schema::{ObjectBuilder, Type};
-use yakt_base::machine::{IDEMPOTENCY_KEY_BYTES_MAX, IdempotencyKey};
+use serde_json::{Map, Value, json};
+use utoipa::ToSchema;
+use yakt_base::machine::IdempotencyKey;
 use yakt_base::quote::quoted;
 use yakt_cluster::env::Env;
 use yakt_cluster::http::body::{parse_with, read_json};
 use yakt_cluster::http::fields::{Reading, names_of};
 use yakt_cluster::http::idempotency::key_of;
-use yakt_cluster::http::validation::{self, Validation};
-use yakt_cluster::http::{Code, Problem, warn_of_ignored};
+use yakt_cluster::http::operation::{Draft, Input, NoBody};
+use yakt_cluster::http::{Code, Problem, validation, warn_of_ignored};
 use yakt_metadata::{Reply, ResourceType, config_definitions};
 
 use super::answer::answer;
 use super::synonyms::reading;
 use crate::service::{Service, WriteOptions};
-
-/// The description of the header `Idempotency-Key` and the parameter `validateOnly`.
-pub(super) struct WriteParams;
-
-impl IntoParams for WriteParams {
-    fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
-        let schema = ObjectBuilder::new()
-            .schema_type(Type::String)
-            .min_length(Some(1))
-            .max_length(Some(IDEMPOTENCY_KEY_BYTES_MAX))
-            .pattern(Some("^[!-~]([ -~]*[!-~])?$"))
-            .examples(["9d1f4a53-8a0b-4c1d-9b9f-2e103f2b1c9e"]);
-        let parameter = ParameterBuilder::new()
-            .name("Idempotency-Key")
-            .parameter_in(ParameterIn::Header)
-            .description(Some(
-                "The client's name for this change. If the request is sent again with the same key, path \
-                 and body within 10 minutes, the change is made once, and every attempt has the same \
-                 answer.",
-            ))
-            .required(Required::False)
-            .schema(Some(schema));
-        [vec![parameter.build()], Validation::into_params(|| None)].concat()
-    }
-}
 
 /// A write whose body is being read.
 pub(super) struct Incoming {
@@ -141,7 +113,7 @@ fn is_config(name: &str) -> bool {
 }
 
 /// A write whose body has the fields of a `T`.
-pub(super) struct Write<T>(pub(super) T, pub(super) WriteOptions);
+pub struct Write<T>(pub(super) T, pub(super) WriteOptions);
 
 impl<E: Env, T: DeserializeOwned> FromRequest<Service<E>> for Write<T> {
     type Rejection = Problem;
@@ -152,8 +124,17 @@ impl<E: Env, T: DeserializeOwned> FromRequest<Service<E>> for Write<T> {
     }
 }
 
+impl<T: ToSchema> Input for Write<T> {
+    type Body = T;
+
+    fn describe(draft: &mut Draft) {
+        draft.body(&json!(T::schema()));
+        draft.add_parts_of::<T>();
+    }
+}
+
 /// A write that needs no body.
-pub(super) struct Bare(pub(super) WriteOptions);
+pub struct Bare(pub(super) WriteOptions);
 
 impl<E: Env> FromRequest<Service<E>> for Bare {
     type Rejection = Problem;
@@ -161,6 +142,14 @@ impl<E: Env> FromRequest<Service<E>> for Bare {
     async fn from_request(request: Request, _: &Service<E>) -> Result<Self, Problem> {
         let (head, validate_only) = validation::without_body::<E>(request).await?;
         Ok(Self(WriteOptions::new(key_of(&head, &Value::Null)?, validate_only)))
+    }
+}
+
+impl Input for Bare {
+    type Body = NoBody;
+
+    fn describe(draft: &mut Draft) {
+        validation::Validation::describe(draft);
     }
 }
 

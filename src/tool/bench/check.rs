@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use hyper::StatusCode;
 use serde::Serialize;
 use yakt_cli::Failure;
+use yakt_controller::http::topics::GET_TOPIC_BY_NAME;
 
 use super::load::{Load, get};
 
@@ -36,7 +37,7 @@ pub(super) async fn acknowledged(load: &Arc<Load>, connections: u32) -> Result<C
             tokio::spawn(async move {
                 let (mut connection, mut missing) = (load.connection(number), 0);
                 while let Some(topic) = chosen.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let path = format!("/get_topic_by_name/{}", load.name(*topic));
+                    let path = GET_TOPIC_BY_NAME.at(load.name(*topic)).to_string();
                     let mut seen = Err("no attempt was made".to_owned());
                     for _ in 0..ATTEMPTS {
                         let answer = connection.send(get(&path)).await;

@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::Serialize;
 use yakt_cli::remote::Endpoints;
+use yakt_controller::http::metrics::METRICS;
 
 use super::load::get;
 
@@ -79,7 +80,7 @@ impl fmt::Display for PerWrite {
 }
 
 async fn metrics(remote: &Endpoints, addr: &str) -> Option<String> {
-    let answer = remote.connection(addr).send(get("/metrics")).await.ok()?;
+    let answer = remote.connection(addr).send(get(METRICS.path)).await.ok()?;
     String::from_utf8(answer.into_body().into()).ok()
 }
 

@@ -11,7 +11,11 @@ use uuid::Uuid;
 use yakt_cli::Failure;
 use yakt_cli::remote::Endpoints;
 use yakt_cluster::env::TokioEnv;
+use yakt_cluster::http::cluster::CLUSTER;
 use yakt_controller::client::Connection;
+use yakt_controller::http::configs::ALTER_CONFIGS;
+use yakt_controller::http::mgmt::BROKER_MGMT;
+use yakt_controller::http::topics::{CREATE_TOPIC, GET_TOPIC_BY_NAME};
 
 use super::measurements::Measurements;
 use super::mix::{Kind, Mix};
@@ -103,7 +107,7 @@ impl Load {
     pub(super) async fn reach(&self) -> Result<(), Failure> {
         let mut failures = Vec::new();
         for addr in &self.remote.addrs {
-            match self.remote.connection(addr).send(get("/cluster")).await {
+            match self.remote.connection(addr).send(get(CLUSTER.path)).await {
                 // The client explains the refusal.
                 Ok(answer)
                     if answer.status().is_client_error()
@@ -155,7 +159,7 @@ impl Load {
                     let topic = self.next_number();
                     creating = Some(topic);
                     let body = format!("{{\"name\":\"{}\"}}", self.name(topic));
-                    Request::post("/create_topic").body(body.into())?
+                    Request::post(CREATE_TOPIC.path).body(body.into())?
                 }
                 Kind::Read => {
                     let Some(topic) = self.any_topic(nth) else {
@@ -163,16 +167,13 @@ impl Load {
                         tokio::time::sleep(RETRY_PAUSE).await;
                         continue;
                     };
-                    get(&format!(
-                        "/get_topic_by_name/{}?consistency={}",
-                        self.name(topic),
-                        self.consistency
-                    ))
+                    let query = format!("consistency={}", self.consistency);
+                    get(&GET_TOPIC_BY_NAME.at(self.name(topic)).with_query(query).to_string())
                 }
-                Kind::Mgmt => get(&format!(
-                    "/broker_mgmt/{offset}?mode=diff&consistency={}",
-                    self.consistency
-                )),
+                Kind::Mgmt => {
+                    let query = format!("mode=diff&consistency={}", self.consistency);
+                    get(&BROKER_MGMT.at(&offset).with_query(query).to_string())
+                }
             };
             let sent = Instant::now();
             let answer = connection.send(request).await;
@@ -233,7 +234,7 @@ fn config_write(topic: &str, number: u64) -> Result<Request<Bytes>, Failure> {
         "resourceName": topic,
         "configs": [{ "name": "retention.ms", "operation": "SET", "value": value }],
     });
-    Ok(Request::post("/alter_configs").body(body.to_string().into())?)
+    Ok(Request::post(ALTER_CONFIGS.path).body(body.to_string().into())?)
 }
 
 /// The `offset` of an answer, as text.

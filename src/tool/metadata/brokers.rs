@@ -3,8 +3,10 @@
 use clap::Subcommand;
 use serde_json::{Value, json};
 use yakt_cluster::env::TokioEnv;
-use yakt_controller::api::{CordonBrokersRequest, DiskList, LogDirectory};
+use yakt_controller::api::{CordonBrokersRequest, LogDirectory};
 use yakt_controller::client::{Client, ClientError};
+use yakt_controller::http::broker_work::DESCRIBE_BROKERS;
+use yakt_controller::http::healing::DESCRIBE_DISKS;
 use yakt_metadata::{BrokerId, BrokerRef, PartitionRecord, RegisterBrokerRecord, Stamped};
 
 use super::cordons::has_only_cordoned_directories;
@@ -220,7 +222,7 @@ async fn disks(
     client: &Client<TokioEnv>,
     id: BrokerId,
 ) -> Result<(Vec<LogDirectory>, Vec<String>), ClientError> {
-    let mut directories = client.get::<DiskList>("/describe_disks").await?.directories;
+    let mut directories = client.request(DESCRIBE_DISKS).await?.directories;
     directories.retain(|it| it.broker_id == id);
     let warnings = client.health().await?.warnings.into_iter();
     let own = warnings
@@ -258,7 +260,7 @@ async fn describe(
         return common.print_answer(&answer, "");
     }
     let is_marked = client.jobs().await?.maintenance_brokers.contains(&broker.broker_id);
-    let work: Value = client.get("/describe_brokers").await?;
+    let work: Value = client.get(DESCRIBE_BROKERS.path).await?;
     let work = work["brokers"]
         .as_array()
         .into_iter()

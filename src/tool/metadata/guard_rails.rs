@@ -6,6 +6,7 @@ use std::str::FromStr;
 use clap::Subcommand;
 use yakt_cluster::env::TokioEnv;
 use yakt_controller::client::Client;
+use yakt_controller::http::topics::GET_TOPICS;
 use yakt_metadata::{ConfigResource, GuardRails, GuardRailsChange, TopicPattern, stored_number};
 
 use super::{Args, Failure, print};
@@ -77,10 +78,9 @@ async fn warnings(
     let mut warnings = Vec::new();
     for pattern in change.protect.iter().flatten() {
         let prefix = pattern.as_str().trim_end_matches('*');
-        let page: serde_json::Value =
-            client.get(&format!("/get_topics?prefix={prefix}&limit=1")).await?;
-        let first = page["records"]["TopicRecord"][0]["fields"]["name"].as_str();
-        if !first.is_some_and(|name| name.parse().is_ok_and(|it| pattern.matches(&it))) {
+        let page =
+            client.request(GET_TOPICS.with_query(format!("prefix={prefix}&limit=1"))).await?;
+        if !page.records.topics.first().is_some_and(|topic| pattern.matches(&topic.fields.name)) {
             warnings.push(format!("no topic matches {pattern} yet"));
         }
     }

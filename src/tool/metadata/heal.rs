@@ -7,6 +7,7 @@ use yakt_cli::config::parse_duration;
 use yakt_cluster::env::TokioEnv;
 use yakt_controller::api::{AlterHealingRequest, HEAL_AFTER_MS, HealingFinding, HealingStatus};
 use yakt_controller::client::Client;
+use yakt_controller::http::healing::DESCRIBE_HEALING;
 use yakt_metadata::BrokerId;
 
 use super::configs::duration;
@@ -109,13 +110,13 @@ async fn turn_on(
     client: &Client<TokioEnv>,
     request: &AlterHealingRequest,
 ) -> Result<(), Failure> {
-    let mut path = "/describe_healing?enabled=true".to_owned();
+    let mut query = "enabled=true".to_owned();
     for (name, value) in
         [("afterMs", request.after_ms), ("maxDown", request.max_down.map(u32::from))]
     {
-        value.map_or(Ok(()), |value| write!(path, "&{name}={value}"))?;
+        value.map_or(Ok(()), |value| write!(query, "&{name}={value}"))?;
     }
-    let mut status: HealingStatus = client.get(&path).await?;
+    let mut status = client.request(DESCRIBE_HEALING.with_query(query)).await?;
     status.throttle = request.throttle.or(status.throttle).filter(|rate| *rate > 0);
     status.max_moves = request.max_moves.unwrap_or(status.max_moves);
     let due: Vec<_> = status.findings.iter().filter(|it| it.moves > 0).map(line).collect();

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
-use serde_json::json;
 use yakt_cluster::env::TokioEnv;
-use yakt_controller::api::ReassignPartitionRequest;
+use yakt_controller::api::{ReassignPartitionRequest, Replicas};
 use yakt_controller::client::Client;
-use yakt_metadata::{BrokerRef, PartitionId, PartitionRecord, Stamped, TopicName};
+use yakt_controller::http::partitions::{REASSIGN_PARTITION, ReassignBody};
+use yakt_metadata::{BrokerRef, PartitionId, TopicName};
 
 use super::listing::{Listing, Troubled, find};
 use super::{Args, Common, Failure, elect, ids};
@@ -58,13 +58,10 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         Command::Move { topic, partition, to, force } => {
             let partition_id = PartitionId::try_from(partition)?;
             let uuid = find(&client, &topic).await?.topic.fields.uuid;
-            let mut request =
-                json!({ "topicUUID": uuid, "partitionId": partition_id, "replicas": to });
-            if force {
-                request["force"] = json!(true);
-            }
-            let record: Stamped<PartitionRecord> =
-                client.change("/reassign_partition", &request).await?;
+            let replicas = Some(Replicas(to));
+            let force = force.then_some(true);
+            let request = ReassignBody { topic: uuid, partition_id, replicas, force };
+            let record = client.request_with(REASSIGN_PARTITION, &request).await?;
             let waits = record.fields.leader.is_none();
             let note = if waits { " once it has a leader; see `yakt health`" } else { "" };
             common

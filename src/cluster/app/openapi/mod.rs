@@ -19,10 +19,11 @@ use self::calls::{CALLS, Call, Content, DOCUMENT, GAPS, PAGE, RULES, SERVICE};
 use self::schemas::Schemas;
 use super::protocol::EVENTS;
 use super::{App, Events};
-use crate::env::Env;
+use crate::env::{Env, TokioEnv};
 use crate::http::access::{declarations, declare_built_in};
-use crate::http::description::{add_roles, responses, text};
-use crate::http::{Code, cluster_description, docs, protect_library, with_method_fallback};
+use crate::http::description::{add_roles, responses};
+use crate::http::operation::Document;
+use crate::http::{Code, add_cluster_operations, docs, protect_library, with_method_fallback};
 use crate::node::Node;
 
 mod calls;
@@ -177,20 +178,17 @@ impl Types {
 /// The whole description. `declared` has the roles of the node's routes.
 #[inline]
 fn document(mut own: OpenApi, mut types: Types, declared: &[(Method, String, Need)]) -> Value {
-    let roles = || declared.iter().map(|(method, path, need)| (method.clone(), &**path, *need));
-    let mut library = cluster_description();
-    add_roles(&mut library, roles());
-    add_roles(&mut own, roles());
+    add_roles(&mut own, declared);
     let with_role = |call: &'static Call| {
-        let (.., need) = roles().find(|(method, path, _)| {
-            *path == call.path && method.as_str().eq_ignore_ascii_case(call.method)
+        let (.., need) = declared.iter().find(|(method, path, _)| {
+            path == call.path && method.as_str().eq_ignore_ascii_case(call.method)
         })?;
-        Some((call, call.need.unwrap_or(need)))
+        Some((call, call.need.unwrap_or(*need)))
     };
     // A service without events may have its own `/events`.
     let is_of_library = |call: &&Call| call.path != EVENTS || !own.paths.paths.contains_key(EVENTS);
     let calls: Vec<_> = CALLS.iter().filter(is_of_library).filter_map(with_role).collect();
-    let mut library = library_part(&library, &calls);
+    let mut library = library_part(declared, &calls);
     if let Some(code) = library.pointer_mut("/components/schemas/Problem/properties/code")
         && let Some(code) = code.as_object_mut().filter(|_| !own.paths.paths.is_empty())
     {
@@ -216,9 +214,9 @@ fn document(mut own: OpenApi, mut types: Types, declared: &[(Method, String, Nee
     document
 }
 
-/// The routes of `cluster` and of `calls`, without the service's types.
+/// The routes of the cluster and of `calls`, without the service's types.
 #[inline]
-fn library_part(cluster: &OpenApi, calls: &[(&Call, Need)]) -> Value {
+fn library_part(declared: &[(Method, String, Need)], calls: &[(&Call, Need)]) -> Value {
     let token = json!({
         "type": "http",
         "scheme": "bearer",
@@ -229,9 +227,9 @@ fn library_part(cluster: &OpenApi, calls: &[(&Call, Need)]) -> Value {
         "components": { "securitySchemes": { "token": token } },
         "security": [{ "token": [] }, {}],
     });
-    let mut cluster = parse(&text(cluster, &[Code::BUILT_IN, GAPS].concat(), &[]));
-    cluster["info"] = json!({});
-    fill(&mut document, cluster);
+    let mut cluster = Document::new(declared);
+    add_cluster_operations::<TokioEnv>(&mut cluster);
+    fill(&mut document, cluster.finish(&[Code::BUILT_IN, GAPS].concat()));
     for (call, need) in calls {
         document["paths"][call.path][call.method] = operation(call, *need);
     }

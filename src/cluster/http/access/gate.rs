@@ -18,7 +18,7 @@ use yakt_base::author::{ANONYMOUS, Via};
 use super::audit::Entry;
 use super::principal::{Principal, signed_in};
 use super::revocable;
-use super::routes::Routes;
+use super::routes::{METRICS, Routes};
 use super::scope::Scope;
 use crate::audit::Visit;
 use crate::env::{Env, rt};
@@ -32,8 +32,6 @@ use crate::transport::Caller;
 
 /// The label of requests that match no route.
 const UNMATCHED: &str = "unmatched";
-
-const METRICS: &str = "/metrics";
 
 /// The end of the refusal of a path that matches no route. A fallback may still serve it.
 const NO_ROUTE: &str =

@@ -47,7 +47,6 @@ pub mod simulated;
 pub(crate) use self::gate::Gate;
 pub use self::principal::Principal;
 pub(super) use self::principal::signed_in;
-pub(super) use self::routes::BUILT_IN;
 use self::routes::{Declarer, Routes};
 pub(crate) use self::scope::Scope;
 
@@ -62,13 +61,26 @@ pub fn declare<E: Env, M: Machine>(node: &Node<E, M>, method: Method, path: &str
 
 /// Like [`declare`], for a route of the library. It does not hold for a service's own route with the
 /// same path.
-pub fn declare_built_in<E: Env, M: Machine>(
+pub(crate) fn declare_built_in<E: Env, M: Machine>(
     node: &Node<E, M>,
     method: Method,
     path: &str,
     need: Need,
 ) {
     Routes::of(&node.erased()).declare(method, path, need, Declarer::Library);
+}
+
+/// Like [`declare_built_in`], but an earlier declaration of the service stays.
+pub(super) fn declare_by_default<E: Env>(
+    node: &AnyNode<E>,
+    method: Method,
+    path: &str,
+    need: Need,
+) {
+    let routes = Routes::of(node);
+    if routes.need(&method, path, true).is_none() {
+        routes.declare(method, path, need, Declarer::Library);
+    }
 }
 
 /// All declarations of `node`, with those of the library.

@@ -15,17 +15,8 @@ use crate::node::AnyNode;
 use crate::node::tokens::digest_of;
 use crate::quiet::Refusals;
 
-/// The library's routes that need less than `admin`.
-pub(in crate::http) const BUILT_IN: [(&str, Need); 8] = [
-    ("/healthz", Need::Nothing),
-    ("/readyz", Need::Nothing),
-    ("/cluster", Need::Read),
-    ("/cluster/caller", Need::Read),
-    ("/cluster/checks", Need::Read),
-    ("/cluster/elections", Need::Read),
-    ("/cluster/watch", Need::Read),
-    ("/metrics", Need::Read),
-];
+/// The gate serves this path, unless the service does.
+pub(super) const METRICS: &str = "/metrics";
 
 /// The methods with a label of their own. A client could otherwise create any number of series.
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS"];
@@ -58,11 +49,7 @@ impl<E: Env> Routes<E> {
             let admin_token = node.options().admin_token.as_ref().map(|it| digest_of(it.expose()));
             let (by_path, refusals) = Default::default();
             let routes = Arc::new(Self { by_path, refusals, admin_token });
-            for (path, need) in BUILT_IN {
-                // A service may serve this path itself.
-                let by = if path == "/metrics" { Declarer::Service } else { Declarer::Library };
-                routes.declare(Method::GET, path, need, by);
-            }
+            routes.declare(Method::GET, METRICS, Need::Read, Declarer::Service);
             let measured = Arc::clone(&routes);
             node.add_stateless_metrics(move |scrape| measured.add_to(scrape));
             routes

@@ -19,12 +19,13 @@
 use std::fmt::Write;
 use std::sync::LazyLock;
 
+use axum::Router;
 use axum::extract::State;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get};
+use axum::routing::get;
 use xxhash_rust::xxh3::xxh3_64;
 use yakt_base::access::Need;
 use yakt_base::machine::Machine;
@@ -32,13 +33,10 @@ use yakt_base::quote::quoted;
 
 use super::access::declare_built_in;
 use super::extract::path_text;
+use super::operation::{GET, Operation, Route, TextPath};
 use super::{Code, Problem, prefix};
 use crate::env::Env;
 use crate::node::{ClusterStatus, Node};
-
-super::description::refusals! {
-    FileRefusals: [Code::INVALID_PATH, Code::UNKNOWN_ENDPOINT];
-}
 
 /// The Content Security Policy, before the members' addresses are appended. The console creates no
 /// markup from text, and `require-trusted-types-for` makes the browser enforce it.
@@ -95,14 +93,11 @@ fn policy(status: &ClusterStatus) -> String {
 
 /// The routes of a console that shows only the cluster. They need no role, because the page has the
 /// form for signing in.
-pub(crate) fn routes<E: Env, M: Machine>(
-    node: &Node<E, M>,
-) -> [(&'static str, MethodRouter<Node<E, M>>); 2] {
-    let routes = [("/", get(cluster_page::<E, M>)), ("/console/{file}", get(file))];
-    for (path, _) in &routes {
+pub(crate) fn routes<E: Env, M: Machine>(node: &Node<E, M>) -> Router<Node<E, M>> {
+    for path in ["/", CONSOLE_FILE.path] {
         declare_built_in(node, Method::GET, path, Need::Nothing);
     }
-    routes
+    Router::new().route("/", get(cluster_page::<E, M>)).route(CONSOLE_FILE.path, get(file))
 }
 
 async fn cluster_page<E: Env, M: Machine>(State(node): State<Node<E, M>>, head: Parts) -> Response {
@@ -137,20 +132,21 @@ pub fn page(views: &str, status: &ClusterStatus, request: &Parts) -> Response {
     (head, page).into_response()
 }
 
-/// Read a file of the console
-///
-/// The name of a file contains a hash of its content. The content is always in gzip.
-#[utoipa::path(
-    get,
-    path = "/console/{file}",
-    operation_id = "consoleFile",
-    tag = "node",
-    params(("file" = String, Path, description = "A name that the page of the console contains.")),
-    responses(
-        (status = 200, description = "The file.", body = String, content_type = "text/javascript"),
-        FileRefusals,
-    )
-)]
+/// The script and the style of the page.
+pub const CONSOLE_FILE: Operation<TextPath, String> = Operation::new(Route {
+    path: "/console/{file}",
+    parameter: "A name that the page of the console contains.",
+    id: "consoleFile",
+    role: Need::Nothing,
+    summary: "Read a file of the console",
+    details: "The name of a file contains a hash of its content. The content is always in gzip.",
+    answer: "The file.",
+    media: "text/javascript",
+    refusals: &[Code::UNKNOWN_ENDPOINT],
+    ..GET
+});
+
+/// The handler of [`CONSOLE_FILE`].
 pub async fn file(mut parts: Parts) -> Result<Response, Problem> {
     let name = path_text(&mut parts, &()).await?;
     let Some(file) = FILES.iter().find(|file| file.hashed_name() == name) else {
@@ -183,8 +179,7 @@ mod tests {
         let request = Request::builder().uri(path).header(header::HOST, "node");
         let request = tag.into_iter().fold(request, |r, tag| r.header(header::IF_NONE_MATCH, tag));
         let node = Node::<_, crate::fixture::Lines>::new(TokioEnv, NodeOptions::new(1, "", "", ""));
-        let [(root, page), (files, file)] = routes(&node);
-        let router = axum::Router::new().route(root, page).route(files, file);
+        let router = routes(&node);
         let answer = router.with_state(node).oneshot(request.body(Body::empty()).unwrap()).await;
         let (parts, body) = answer.unwrap().into_parts();
         (parts.status, parts.headers, body.collect().await.unwrap().to_bytes().into())

@@ -14,6 +14,7 @@ use yakt_controller::api::{
     StartJobRequest,
 };
 use yakt_controller::client::{Client, ClientError};
+use yakt_controller::http::overview::PLAN_MOVES;
 use yakt_metadata::{BrokerId, JobGoal, JobScope, ScopedGoal, TopicRecord};
 
 use super::{Common, Failure, cordons, ids, jobs, plan, print};
@@ -147,7 +148,7 @@ impl Task {
                 } else {
                     format!("&drain={}", ids(brokers))
                 };
-                client.plan(&format!("/plan_moves?scope={}{drain}", scope.as_str())).await
+                client.plan(PLAN_MOVES.with_query(format!("scope={}{drain}", scope.as_str()))).await
             }
             Self::Replicate { topic, factor } => {
                 client.plan_replication(&topic.name, *factor).await
