@@ -22,7 +22,7 @@ pub(super) fn add_to<E: Env, M: Machine>(api: &mut impl Api<Node<E, M>>) {
     api.add(WATCH_CLUSTER, watch::<E, M>);
 }
 
-pub(crate) const WATCH_CLUSTER: Operation<(), String> = Operation::new(Route {
+const WATCH_CLUSTER: Operation<(), String> = Operation::new(Route {
     path: "/cluster/watch",
     id: "watchCluster",
     role: Need::Read,

@@ -60,7 +60,7 @@ mod bad_head;
 pub mod body;
 pub(crate) mod checks;
 pub mod cluster;
-pub(crate) mod cluster_watch;
+mod cluster_watch;
 mod code;
 pub mod console;
 pub(crate) mod description;

@@ -20,8 +20,8 @@ impl<A, E: Env> Remote<A, E> {
     ///
     /// # Errors
     ///
-    /// If an answer was lost, the repeated request reports `unknown_member`,
-    /// although this call has removed the member.
+    /// If an answer was lost, the repeated request reports `unknown_member`, although this call has
+    /// removed the member.
     pub async fn remove_member(&self, node: NodeId) -> Result<ClusterStatus, ClientError> {
         self.request(cluster::REMOVE_MEMBER.at(node)).await
     }
