@@ -38,13 +38,17 @@ impl Model {
         self.put(at, next)
     }
 
+    /// A broker that may miss records gains no leadership, and a held partition gets no new leader.
+    pub(super) fn may_get_lead(&self, it: &Partition, id: u32) -> bool {
+        !(self.misses_records(id) || self.is_held(it)) || it.leader == Some(id)
+    }
+
     fn choose(&self, before: &Partition, next: &mut Partition, ballot: Ballot) {
         let may_lead = |id: &u32| {
             Some(*id) != ballot.leaving
                 && self.is_active(*id)
                 && self.is_online(next, *id)
-                && (!(self.misses_records(*id) || self.is_held(before))
-                    || before.leader == Some(*id))
+                && self.may_get_lead(before, *id)
         };
         let candidates = if next.isr.is_empty() { &next.elr } else { &next.isr };
         let first = next.replicas.first().filter(|_| ballot.prefers_first);

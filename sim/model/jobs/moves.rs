@@ -22,7 +22,9 @@ impl Model {
     fn may_shrink(&self, before: &Partition, isr: &[u32]) -> bool {
         let enough =
             [self.strictest_minimum(before.topic, isr), before.origin().len(), before.isr.len()];
-        let has_heir = isr.iter().any(|id| self.is_active(*id) && self.is_online(before, *id));
+        let has_heir = isr.iter().any(|id| {
+            self.is_active(*id) && self.is_online(before, *id) && self.may_get_lead(before, *id)
+        });
         enough.iter().any(|count| isr.len() >= *count) && (has_heir || isr == before.isr)
     }
 
