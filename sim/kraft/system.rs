@@ -283,7 +283,7 @@ impl Clients for MetadataService {
         if self.has(Actor::Fleet) {
             Fleet::begin(cluster, self.actors);
         } else if self.has(Actor::Brokers) {
-            kafka::Staff::begin(cluster, self.actors);
+            kafka::StepDrivers::begin(cluster, self.actors);
         }
     }
 
@@ -292,7 +292,7 @@ impl Clients for MetadataService {
             if self.has(Actor::Fleet) {
                 cluster.attached::<Fleet>().end(self.actors).await?;
             } else if self.has(Actor::Brokers) {
-                cluster.attached::<kafka::Staff>().end().await?;
+                cluster.attached::<kafka::StepDrivers>().end().await?;
             }
             Ok(())
         })
@@ -305,7 +305,7 @@ impl Clients for MetadataService {
                 .take()
                 .unwrap_or_else(|| Client::new(env.clone()).noting(cluster.exchanges().clone()))
         };
-        let crew = || Arc::clone(&cluster.attached::<kafka::Staff>().crew);
+        let broker_driver = || Arc::clone(&cluster.attached::<kafka::StepDrivers>().broker_driver);
         let parts = self.actors.iter().filter_map(|actor| -> Option<Part> {
             Some(match actor {
                 Actor::Clients => {
@@ -319,16 +319,20 @@ impl Clients for MetadataService {
                     Box::new(fleet::session::Player::new(client(), cluster.attached())),
                 ),
                 Actor::Jobs => {
-                    let brokers: Arc<dyn jobs::Brokers> =
-                        if self.has(Actor::Fleet) { cluster.attached::<Fleet>() } else { crew() };
+                    let brokers: Arc<dyn jobs::Brokers> = if self.has(Actor::Fleet) {
+                        cluster.attached::<Fleet>()
+                    } else {
+                        broker_driver()
+                    };
                     (&["job", "kill-mover"], Box::new(jobs::Operator::new(client(), brokers)))
                 }
-                Actor::Brokers => (&["produce", "break"], Box::new(kafka::Player(crew()))),
-                Actor::Tools => {
-                    (&[], Box::new(kafka::tools::Tool::new(client(), Arc::clone(&crew().site))))
-                }
+                Actor::Brokers => (&["produce", "break"], Box::new(kafka::Player(broker_driver()))),
+                Actor::Tools => (
+                    &[],
+                    Box::new(kafka::tools::Tool::new(client(), Arc::clone(&broker_driver().site))),
+                ),
                 Actor::Controllers => {
-                    (&["via"], Box::new(takeover::Writer::new(&env, &crew().site)))
+                    (&["via"], Box::new(takeover::Writer::new(&env, &broker_driver().site)))
                 }
                 _ => return None,
             })

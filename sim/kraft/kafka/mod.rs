@@ -12,7 +12,7 @@
 //! | module | content |
 //! |---|---|
 //! | `tools`, `security`, `keyed` | the requests of operators, their credentials, and their rights with the cluster's key |
-//! | `plan`, `stories`, `crew` | the faults of brokers, the topics with messages, and the checks at the end |
+//! | `plan`, `stories`, `broker_driver` | the faults of brokers, the topics with messages, and the checks at the end |
 //! | `process`, `broker` | the requests of a broker or controller for the log, and a broker's others |
 //! | `disk`, `messages`, `configs`, `release`, `estate` | its replicas, their messages, and its settings |
 //! | `volumes`, `answers`, `space`, `capacity` | its answers about the sizes and the ends of its logs; disks that can fill up |
@@ -36,17 +36,17 @@ use yakt_sim_engine::record::Violation;
 use yakt_sim_engine::record::hosts::NODES;
 use yakt_sim_engine::world::runtime::spawn;
 
-use self::crew::Crew;
-pub(crate) use self::crew::Player;
+use self::broker_driver::BrokerDriver;
+pub(crate) use self::broker_driver::Player;
 use self::site::Site;
 use self::takeover::SwitchDriver;
 use super::actor::Actor;
 
 mod answers;
 mod broker;
+mod broker_driver;
 mod capacity;
 mod configs;
-mod crew;
 mod disk;
 mod epochs;
 mod estate;
@@ -87,52 +87,57 @@ pub(super) const fn theme(seconds: Range<u64>, operations_max: usize) -> Theme {
     }
 }
 
-/// The people who take the steps of a schedule.
-pub(super) struct Staff {
-    pub(super) crew: Arc<Crew>,
+/// The two drivers that take the steps of a schedule.
+pub(super) struct StepDrivers {
+    pub(super) broker_driver: Arc<BrokerDriver>,
     switches: Arc<SwitchDriver>,
 }
 
-impl Staff {
+impl StepDrivers {
     pub(super) fn begin(cluster: &Cluster, actors: &'static [Actor]) {
-        let crew = Arc::new(Crew::new(Arc::new(Site::new(cluster.clone(), actors))));
-        drop(spawn(Arc::clone(&crew).supervise()));
-        let staff =
-            Arc::new(Self { switches: Arc::new(SwitchDriver::new(Arc::clone(&crew))), crew });
-        cluster.set_dependents(staff.clone());
-        cluster.attach(staff);
+        let broker_driver =
+            Arc::new(BrokerDriver::new(Arc::new(Site::new(cluster.clone(), actors))));
+        drop(spawn(Arc::clone(&broker_driver).supervise()));
+        let drivers = Arc::new(Self {
+            switches: Arc::new(SwitchDriver::new(Arc::clone(&broker_driver))),
+            broker_driver,
+        });
+        cluster.set_dependents(drivers.clone());
+        cluster.attach(drivers);
     }
 
     pub(super) async fn end(&self) -> Result<(), Violation> {
-        if self.crew.site.has_controllers() {
+        if self.broker_driver.site.has_controllers() {
             takeover::end::check(&self.switches).await?;
         }
-        self.crew.check_end().await
+        self.broker_driver.check_end().await
     }
 }
 
-impl Dependents for Staff {
+impl Dependents for StepDrivers {
     fn take_step(&self, step: Value) -> Pinned<'_, ()> {
         match (Deserialize::deserialize(&step), Deserialize::deserialize(&step)) {
-            (Ok(action), _) => Box::pin(self.crew.act(action)),
+            (Ok(action), _) => Box::pin(self.broker_driver.act(action)),
             (_, Ok(action)) => Box::pin(self.switches.act(action)),
             (Err(one), Err(other)) => panic!("{step} is no step of Kafka: {one}; {other}"),
         }
     }
 
     fn import(&self, without: &[i32]) -> Result<Option<Backup>, Violation> {
-        self.crew.import(without).map_err(|why| Violation::safety(format!("import: {why}")))
+        self.broker_driver
+            .import(without)
+            .map_err(|why| Violation::safety(format!("import: {why}")))
     }
 
     fn lose_nodes(&self) {
-        self.crew.lose_nodes();
+        self.broker_driver.lose_nodes();
     }
 
     fn restored(&self, index: u64) {
-        self.crew.restored(index);
+        self.broker_driver.restored(index);
     }
 
     fn bring_back(&self) -> Pinned<'_, Result<(), Violation>> {
-        Box::pin(self.crew.follow_manual())
+        Box::pin(self.broker_driver.follow_manual())
     }
 }

@@ -9,7 +9,7 @@ use yakt_controller::kafka::protocol::resource;
 use yakt_sim_engine::world::env::SimEnv;
 use yakt_sim_engine::world::runtime::spawn;
 
-use super::super::crew::Crew;
+use super::super::broker_driver::BrokerDriver;
 use super::super::kraft::{Replica, Role, host};
 use super::super::ledger::DATA;
 use super::super::plan::Fault;
@@ -23,7 +23,7 @@ use super::writer::{Writer, numbered};
 const AMBUSH_LIMIT: Duration = Duration::from_secs(4);
 
 pub(in super::super) struct SwitchDriver {
-    pub(super) crew: Arc<Crew>,
+    pub(super) broker_driver: Arc<BrokerDriver>,
     buried: Mutex<Option<i32>>,
     witness: Mutex<Option<i32>>,
     /// How often all faults were ended. The timer of such a fault must not end a later one.
@@ -31,17 +31,22 @@ pub(in super::super) struct SwitchDriver {
 }
 
 impl SwitchDriver {
-    pub(in super::super) fn new(crew: Arc<Crew>) -> Self {
-        Self { crew, buried: Mutex::default(), witness: Mutex::default(), mendings: Arc::default() }
+    pub(in super::super) fn new(broker_driver: Arc<BrokerDriver>) -> Self {
+        Self {
+            broker_driver,
+            buried: Mutex::default(),
+            witness: Mutex::default(),
+            mendings: Arc::default(),
+        }
     }
 
     fn resolve(&self, victims: Victims) -> Vec<i32> {
-        let controllers = self.crew.site.setup.controllers.clone();
+        let controllers = self.broker_driver.site.setup.controllers.clone();
         let witness = self.witness.lock().unwrap_or(controllers.start);
         match victims {
-            Victims::Replica(number) => vec![numbered(&self.crew.site, number)],
+            Victims::Replica(number) => vec![numbered(&self.broker_driver.site, number)],
             Victims::Leader => controllers
-                .filter(|id| self.crew.site.replica(*id, |it| it.role == Role::Leader))
+                .filter(|id| self.broker_driver.site.replica(*id, |it| it.role == Role::Leader))
                 .collect(),
             Victims::Witness => vec![witness],
             Victims::Others => controllers.filter(|id| *id != witness).collect(),
@@ -50,7 +55,8 @@ impl SwitchDriver {
     }
 
     pub(in super::super) async fn act(&self, action: Action) {
-        let (site, world) = (Arc::clone(&self.crew.site), self.crew.site.cluster.world());
+        let (site, world) =
+            (Arc::clone(&self.broker_driver.site), self.broker_driver.site.cluster.world());
         let running =
             |victims| self.resolve(victims).into_iter().filter(|id| world.is_running(&host(*id)));
         match action {
@@ -61,10 +67,12 @@ impl SwitchDriver {
             | Action::HandBack
             | Action::Freeze
             | Action::Export => {
-                self.crew.on_host(|env| Operator::new(env, site).command(action)).await;
+                self.broker_driver.on_host(|env| Operator::new(env, site).command(action)).await;
             }
             Action::Rush { via, gap } => {
-                self.crew.on_host(move |env| Writer::new(&env, &site).rush(via, gap)).await;
+                self.broker_driver
+                    .on_host(move |env| Writer::new(&env, &site).rush(via, gap))
+                    .await;
             }
             Action::Await(moment) => {
                 if let Some(Ok(id)) =
@@ -75,13 +83,14 @@ impl SwitchDriver {
             }
             Action::Break { victims, fault, millis } => {
                 for id in self.resolve(victims) {
-                    self.crew.begin(id, fault);
-                    let (crew, mendings) = (Arc::clone(&self.crew), Arc::clone(&self.mendings));
+                    self.broker_driver.begin(id, fault);
+                    let (broker_driver, mendings) =
+                        (Arc::clone(&self.broker_driver), Arc::clone(&self.mendings));
                     let before = *mendings.lock();
                     drop(spawn(async move {
                         pause(millis).await;
                         if *mendings.lock() == before {
-                            crew.mend(id, Some(fault));
+                            broker_driver.mend(id, Some(fault));
                         }
                     }));
                 }
@@ -91,8 +100,8 @@ impl SwitchDriver {
                     self.buried
                         .lock()
                         .replace(id)
-                        .inspect(|former| self.crew.mend(*former, Some(Fault::Bury)));
-                    self.crew.begin(id, Fault::Bury);
+                        .inspect(|former| self.broker_driver.mend(*former, Some(Fault::Bury)));
+                    self.broker_driver.begin(id, Fault::Bury);
                 }
             }
             Action::Compact(victims) => running(victims).for_each(|id| {
@@ -115,14 +124,14 @@ impl SwitchDriver {
     }
 
     fn at_leader(&self, write: impl Fn(&mut Replica)) {
-        for id in self.crew.site.active_controllers() {
-            self.crew.site.step(id, &write);
+        for id in self.broker_driver.site.active_controllers() {
+            self.broker_driver.site.step(id, &write);
         }
     }
 
     fn can_spare(&self, id: i32) -> bool {
         let spares = |voters: &[i32]| voters.len() > 2 || !voters.contains(&id);
-        self.crew.site.history(|it| {
+        self.broker_driver.site.history(|it| {
             // The voters of a handback are committed before any controller has their record.
             let committed: Vec<_> =
                 it.latest().iter().flat_map(|it| it.voters.keys().copied()).collect();
@@ -132,11 +141,11 @@ impl SwitchDriver {
 
     /// Ends all faults. Returns the controller that stays down.
     pub(super) fn mend_all(&self) -> Option<i32> {
-        self.crew.mend_all();
+        self.broker_driver.mend_all();
         *self.mendings.lock() += 1;
         let buried = &mut *self.buried.lock();
         if let Some(id) = buried.take_if(|id| !self.can_spare(*id)) {
-            self.crew.mend(id, Some(Fault::Bury));
+            self.broker_driver.mend(id, Some(Fault::Bury));
         }
         *buried
     }

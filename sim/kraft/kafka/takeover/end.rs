@@ -51,8 +51,8 @@ macro_rules! eventually {
 }
 
 pub(in super::super) async fn check(driver: &Arc<SwitchDriver>) -> Result<(), Violation> {
-    let (cluster, own) = (&driver.crew.site.cluster, Arc::clone(driver));
-    let checked = driver.crew.on_host(|env| End::new(env, own).check()).await;
+    let (cluster, own) = (&driver.broker_driver.site.cluster, Arc::clone(driver));
+    let checked = driver.broker_driver.on_host(|env| End::new(env, own).check()).await;
     // Nodes that have lost acknowledged entries owe Kafka nothing.
     if cluster.is_unrecoverable() { Ok(()) } else { checked }
 }
@@ -74,7 +74,7 @@ struct End {
 
 impl End {
     fn new(env: SimEnv, driver: Arc<SwitchDriver>) -> Self {
-        let site = Arc::clone(&driver.crew.site);
+        let site = Arc::clone(&driver.broker_driver.site);
         Self {
             writer: Writer::new(&env, &site),
             operator: Operator::new(env, site),
@@ -84,7 +84,7 @@ impl End {
     }
 
     async fn go_on(&mut self, deadline: i64, promise: &str, lack: &str) -> Result<(), Violation> {
-        let site = &self.driver.crew.site;
+        let site = &self.driver.broker_driver.site;
         site.cluster.watch().violation().map_or(Ok(()), Err)?;
         if now() > deadline {
             return Err(Violation::liveness(format!(
@@ -96,25 +96,25 @@ impl End {
         // A handback under way may need the buried controller.
         if !self.keeps_faults && self.driver.mend_all().is_some() {
             // Without it, no majority may cover a further seal. The next attempt repeats a failure.
-            drop(self.operator.restart_unproven(&self.driver.crew).await);
+            drop(self.operator.restart_unproven(&self.driver.broker_driver).await);
         }
         pause(ATTEMPT_INTERVAL).await;
         Ok(())
     }
 
     async fn check(mut self) -> Result<(), Violation> {
-        let site = Arc::clone(&self.driver.crew.site);
+        let site = Arc::clone(&self.driver.broker_driver.site);
         self.driver.mend_all();
         let mut phase = eventually!(self, "a switch ends", self.operator.outcome().await);
         if phase == "frozen" {
             self.switch(phase, "leading").await?;
             phase = "leading";
         }
-        let crew = Arc::clone(&self.driver.crew);
+        let broker_driver = Arc::clone(&self.driver.broker_driver);
         if phase == "leading" {
-            jobs::wind_up(crew.as_ref()).await?;
+            jobs::wind_up(broker_driver.as_ref()).await?;
         }
-        eventually!(self, "brokers return", crew.check_brokers());
+        eventually!(self, "brokers return", broker_driver.check_brokers());
         self.check_service().await?;
         let buried = self.driver.mend_all();
         if site.setup.has_ambushes {
@@ -180,7 +180,7 @@ impl End {
     }
 
     async fn check_formatted_voter(&mut self, voters: &[i32]) -> Result<(), Violation> {
-        let (site, id) = (Arc::clone(&self.driver.crew.site), voters[0]);
+        let (site, id) = (Arc::clone(&self.driver.broker_driver.site), voters[0]);
         let new = [directory(id), Uuid::max()][below(2)];
         site.kill(id);
         site.step(id, |it| it.format_standalone(new));
@@ -199,15 +199,15 @@ impl End {
     }
 
     async fn check_hidden_voter(&mut self, voters: &[i32]) -> Result<(), Violation> {
-        let site = Arc::clone(&self.driver.crew.site);
+        let site = Arc::clone(&self.driver.broker_driver.site);
         self.switch("leading", "shadow").await?;
         self.check_service().await?;
         let mut others = voters.to_vec();
         others.sort_by_key(|id| site.replica(*id, |it| it.role == Role::Leader));
         let id = others.remove(0);
         self.keeps_faults = true;
-        self.driver.crew.begin(id, Fault::Refused);
-        self.driver.crew.begin(id, Fault::Refusing);
+        self.driver.broker_driver.begin(id, Fault::Refused);
+        self.driver.broker_driver.begin(id, Fault::Refusing);
         eventually!(self, "a switch begins", self.operator.leave("shadow", &[]).await);
         if eventually!(self, "a switch ends", self.operator.outcome().await) == "leading" {
             let may_stand = || !site.history(|it| it.has_seal(id));
@@ -231,7 +231,7 @@ impl End {
 
     async fn check_firewall(&mut self) -> Result<(), Violation> {
         self.keeps_faults = true;
-        self.driver.crew.begin(2, Fault::Refused);
+        self.driver.broker_driver.begin(2, Fault::Refused);
         eventually!(self, "a switch begins", self.operator.leave("shadow", &[]).await);
         eventually!(
             self,
@@ -249,7 +249,7 @@ impl End {
     }
 
     async fn check_wrong_address(&mut self) -> Result<(), Violation> {
-        let site = Arc::clone(&self.driver.crew.site);
+        let site = Arc::clone(&self.driver.broker_driver.site);
         let node = site.cluster.wait_for_leader().await? % site.cluster.size() + 1;
         self.keeps_faults = true;
         site.misroute(node);
@@ -271,7 +271,7 @@ impl End {
 
     async fn check_signposts(&mut self) -> Result<(), String> {
         let (_, status) = self.operator.status().await?;
-        let site = &self.driver.crew.site;
+        let site = &self.driver.broker_driver.site;
         for id in site.history(|it| it.committed_voters()) {
             let mut all = status["controllers"].as_array().into_iter().flatten();
             if !(site.history(|it| it.has_seal(id))
@@ -289,8 +289,10 @@ impl End {
     }
 
     async fn switch(&mut self, from: &str, to: &str) -> Result<(), Violation> {
-        let (mut voters, buried) =
-            (self.driver.crew.site.history(|it| it.voters().to_vec()), self.driver.mend_all());
+        let (mut voters, buried) = (
+            self.driver.broker_driver.site.history(|it| it.voters().to_vec()),
+            self.driver.mend_all(),
+        );
         voters.retain(|id| Some(*id) != buried);
         eventually!(self, "a switch begins", self.operator.leave(from, &voters).await);
         let is_reached =
@@ -317,7 +319,7 @@ impl End {
     }
 
     fn check_broker(&self, id: i32, topic: &str, since: i64) -> Result<(), String> {
-        let site = &self.driver.crew.site;
+        let site = &self.driver.broker_driver.site;
         let disk = site.disk(id).lock();
         disk.image.topic_id(topic).ok_or_else(|| format!("broker {id} lacks the last topic"))?;
         let is_active = disk.process.unfenced > Some(since);

@@ -10,7 +10,7 @@ use yakt_sim_engine::record::hosts::http;
 use yakt_sim_engine::record::request::Request;
 use yakt_sim_engine::world::env::SimEnv;
 
-use super::super::crew::Crew;
+use super::super::broker_driver::BrokerDriver;
 use super::super::disk::below;
 use super::super::kraft::{directory, endpoint, host, now};
 use super::super::plan::Fault;
@@ -113,16 +113,19 @@ impl Operator {
     }
 
     /// Follows the advice of the health about the voters that are held back.
-    pub(super) async fn restart_unproven(&mut self, crew: &Crew) -> Result<(), String> {
+    pub(super) async fn restart_unproven(
+        &mut self,
+        broker_driver: &BrokerDriver,
+    ) -> Result<(), String> {
         let advice = self.problems("unproven_seal").await?.concat();
         let mut named: Vec<_> = self.site.setup.controllers.clone().collect();
         named.retain(|id| advice.contains(&format!("--stopped {id}`")));
         for id in &named {
-            crew.begin(*id, Fault::Kill);
+            broker_driver.begin(*id, Fault::Kill);
         }
         let confirmed = self.confirm_stopped().await;
         for id in named {
-            crew.mend(id, Some(Fault::Kill));
+            broker_driver.mend(id, Some(Fault::Kill));
         }
         confirmed
     }

@@ -1,4 +1,4 @@
-//! The crew's requests. They go straight to the controller, so no broker has checked them.
+//! The driver's requests. They go straight to the controller, so no broker has checked them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use super::super::release::Release;
 use super::super::requests::{self, modern_controller};
 use super::super::site::{BROKERS, listener};
 use super::super::tools::PUPPETS;
-use super::Crew;
+use super::BrokerDriver;
 
 /// Longest time that a step waits for a controller, or for brokers.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -29,7 +29,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// Pause after a request. Healthy brokers read its records meanwhile.
 const PAUSE: Duration = Duration::from_millis(100);
 
-impl Crew {
+impl BrokerDriver {
     /// Sends `request` to the leader of the quorum in control. `None` if none has answered.
     pub(super) async fn ask<R>(&self, request: R) -> Option<R::Response>
     where

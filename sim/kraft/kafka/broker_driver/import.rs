@@ -11,7 +11,7 @@ use yakt_controller::kafka::folder::{META_PROPERTIES, Rescue, Source};
 
 use super::super::kraft::{Position, Replica};
 use super::super::site::{BROKERS, CLUSTER_ID};
-use super::Crew;
+use super::BrokerDriver;
 use crate::exemptions::SECOND_IMPORT;
 
 fn folder(replica: &Replica) -> BTreeMap<String, Bytes> {
@@ -28,7 +28,7 @@ fn folder(replica: &Replica) -> BTreeMap<String, Bytes> {
     ])
 }
 
-impl Crew {
+impl BrokerDriver {
     fn position(&self, id: i32) -> Position {
         self.site.replica(id, |it| it.log.position())
     }

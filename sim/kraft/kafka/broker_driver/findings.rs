@@ -12,7 +12,7 @@ use yakt_sim_engine::world::env::SimEnv;
 
 use super::super::configs::RETENTION;
 use super::super::plan::Fault;
-use super::{Crew, name};
+use super::{BrokerDriver, name};
 use crate::jobs::{self, Brokers, steer};
 
 /// The longest pause between two calls of a broker, their patience, and some slack.
@@ -27,7 +27,7 @@ const BROKER: i32 = 3;
 const TOPIC: u32 = 999;
 const JOB_TOPIC: u32 = 998;
 
-impl Crew {
+impl BrokerDriver {
     /// Returns whether it has disturbed a broker. Three runs in eight do.
     pub(super) async fn check_findings(&self) -> Result<bool, Violation> {
         let (is_possible, is_safe) = self.site.judged(|judge| {

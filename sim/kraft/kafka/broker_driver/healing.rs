@@ -22,7 +22,7 @@ use super::super::plan::HEAVY_TOPICS;
 use super::super::site::healing::{is_crowded, rack};
 use super::super::site::{BROKERS, pause};
 use super::super::space::{FULL_PERCENT, UNIT};
-use super::{Crew, name};
+use super::{BrokerDriver, name};
 use crate::fleet::wire::Key;
 use crate::jobs::{self, Brokers};
 
@@ -58,7 +58,7 @@ fn alter(body: Value) -> Request {
     Request::post("/alter_healing", body)
 }
 
-impl Crew {
+impl BrokerDriver {
     /// Gives the heavy topics their old data, and each volume a capacity that this fills to its
     /// percentage.
     pub(super) async fn stock(&self, percents: &[u64], second_volumes: &[(i32, u64)]) {

@@ -18,7 +18,7 @@ use super::super::plan::Fault;
 use super::super::site::BROKERS;
 use super::super::site::healing::DECISION_NANOS;
 use super::super::space::{ROOMY_PERCENT, UNIT};
-use super::Crew;
+use super::BrokerDriver;
 use super::healing::{HEALING_LIMIT, REST, any_broker, is_idle};
 use crate::fleet::wire::Key;
 use crate::jobs::{self, Brokers, steer};
@@ -38,7 +38,7 @@ enum Interruption {
     Election,
 }
 
-impl Crew {
+impl BrokerDriver {
     /// Any 13 consecutive seeds play all stories.
     pub(super) async fn do_harm(&self) -> Checked {
         match madsim::runtime::Handle::current().seed() % 13 {

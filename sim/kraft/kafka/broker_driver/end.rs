@@ -22,11 +22,11 @@ use yakt_sim_model::Model;
 use super::super::ledger::{DATA, key};
 use super::super::requests;
 use super::super::site::BROKERS;
-use super::{Crew, RETURN_LIMIT};
+use super::{BrokerDriver, RETURN_LIMIT};
 use crate::actor::Actor;
 use crate::jobs;
 
-impl Crew {
+impl BrokerDriver {
     pub(in super::super) async fn check_end(&self) -> Result<(), Violation> {
         let upgrades = self.site.actors.contains(&Actor::Upgrader);
         self.mend_all();

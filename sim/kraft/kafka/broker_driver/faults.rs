@@ -11,7 +11,7 @@ use super::super::disk::{BROKERS, Disk, below};
 use super::super::plan::Fault;
 use super::super::process;
 use super::super::site::{host, pause};
-use super::Crew;
+use super::BrokerDriver;
 
 /// Pause between two looks for processes that need a start, in milliseconds.
 const SUPERVISOR_INTERVAL: u64 = 200;
@@ -28,7 +28,7 @@ impl Fault {
     }
 }
 
-impl Crew {
+impl BrokerDriver {
     /// Keeps the processes running, and restarts the brokers that the cluster names.
     pub(in super::super) async fn supervise(self: Arc<Self>) {
         loop {

@@ -22,7 +22,7 @@ use super::super::site::BROKERS;
 use super::super::site::healing::{is_crowded, is_open};
 use super::super::volumes::{MESSAGE_BYTES, VOLUME_BYTES};
 use super::super::{process, requests};
-use super::{Crew, RETURN_LIMIT};
+use super::{BrokerDriver, RETURN_LIMIT};
 use crate::jobs::{self, Brokers};
 
 /// The part of a volume that no plan may use.
@@ -92,7 +92,7 @@ fn judge(
     Ok(())
 }
 
-impl Crew {
+impl BrokerDriver {
     /// One run in four has full disks. One in eight loses a broker, and one in four all followers.
     pub(super) async fn check_plans(&self) -> Result<(), Violation> {
         match madsim::runtime::Handle::current().seed() / 8 % 8 {

@@ -12,7 +12,7 @@ use super::super::epochs::Epochs;
 use super::super::ledger::DATA;
 use super::super::process;
 use super::super::site::BROKERS;
-use super::{Crew, RETURN_LIMIT};
+use super::{BrokerDriver, RETURN_LIMIT};
 use crate::check::MetadataJudge;
 
 /// The time in which the running brokers call the restored nodes, which must refuse them.
@@ -21,7 +21,7 @@ const OVERLAP: Duration = Duration::from_secs(1);
 /// In every second run, the first broker is alone until no election waits for a starting replica.
 const HEAD_START: Duration = Duration::from_secs(6);
 
-impl Crew {
+impl BrokerDriver {
     pub(in super::super) fn lose_nodes(&self) {
         assert!(
             !self.site.has_controllers(),

@@ -1,4 +1,4 @@
-//! The people who run the brokers: they take the steps of a [plan](super::plan).
+//! Runs the brokers, and takes the steps of a [plan](super::plan).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -35,7 +35,7 @@ mod restore;
 /// Longest time that the brokers may take to return while the nodes are healthy.
 const RETURN_LIMIT: Duration = Duration::from_mins(1);
 
-pub(crate) struct Crew {
+pub(crate) struct BrokerDriver {
     pub(crate) site: Arc<Site>,
     /// The number of admin clients so far. Each has its own host.
     clients: AtomicU32,
@@ -55,7 +55,7 @@ fn name(topic: u32) -> String {
     format!("{DATA}{topic}")
 }
 
-impl Crew {
+impl BrokerDriver {
     pub(super) fn new(site: Arc<Site>) -> Self {
         let (clients, is_reserved, lost_configs, faults, imported, growth) = Default::default();
         Self { site, clients, is_reserved, lost_configs, faults, imported, growth }
@@ -166,7 +166,7 @@ impl Crew {
 }
 
 /// A client whose operations act on the brokers.
-pub(crate) struct Player(pub(crate) Arc<Crew>);
+pub(crate) struct Player(pub(crate) Arc<BrokerDriver>);
 
 impl Session for Player {
     fn play<'a>(&'a mut self, operation: &'a Operation) -> Pinned<'a, ()> {

@@ -19,7 +19,7 @@ use super::super::plan::Fault;
 use super::super::requests;
 use super::super::site::BROKERS;
 use super::super::space::{UNIT, size};
-use super::Crew;
+use super::BrokerDriver;
 use crate::actor::Actor;
 use crate::fleet::wire::Key;
 use crate::jobs::{self, Brokers};
@@ -40,7 +40,7 @@ struct Wish {
     target: Vec<u32>,
 }
 
-impl Brokers for Crew {
+impl Brokers for BrokerDriver {
     fn cluster(&self) -> &Cluster {
         &self.site.cluster
     }
@@ -74,7 +74,7 @@ impl Brokers for Crew {
     }
 }
 
-impl Crew {
+impl BrokerDriver {
     /// Several moves overflow a disk only together. Then they fit, until the disk fills up.
     pub(super) async fn check_manual_moves(&self) -> Result<(), Violation> {
         jobs::wind_up(self).await?;
