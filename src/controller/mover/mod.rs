@@ -1,21 +1,21 @@
 //! Decides the next step of a drain, a rebalance or a change of the replication factor.
 //!
-//! The [`Mover`] does no I/O. Its driver shows it a [`Sight`] of the cluster, and takes the [`Step`]
+//! The [`Mover`] does no I/O. Its driver shows it the [`JobFacts`], and takes the [`Step`]
 //! that it returns. The leader drives one mover for each job. A mover can be dropped at any time:
 //! the next one plans again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+pub(crate) use self::facts::{Copying, JobFacts, Moving, Purpose};
 pub(crate) use self::progress::{Copies, CopyProgress};
 use self::progress::{Progress, STALL};
-pub(crate) use self::sight::{Copying, Moving, Purpose, Sight};
 use yakt_metadata::{BrokerId, JobOutlook, PartitionKey};
 
 use crate::api::{MovePlan, PlannedMove};
 
+mod facts;
 mod progress;
-mod sight;
 #[cfg(test)]
 mod tests;
 
@@ -83,7 +83,7 @@ struct Adopted {
     /// The brokers for whose racks its moves wait.
     for_racks: BTreeSet<BrokerId>,
     pause: Duration,
-    /// The brokers at that time, as in [`Sight`].
+    /// The brokers at that time, as in [`JobFacts`].
     open: BTreeSet<BrokerId>,
     absent: BTreeSet<BrokerId>,
     /// Whether it has no move, and no partition of the job has moved since.
@@ -92,19 +92,19 @@ struct Adopted {
 }
 
 impl Mover {
-    /// Takes a plan that was begun after `sight`, and is complete at `now`.
-    pub(crate) fn adopt(&mut self, mut plan: MovePlan, sight: &Sight, now: Duration) {
+    /// Takes a plan that was begun after `facts`, and is complete at `now`.
+    pub(crate) fn adopt(&mut self, mut plan: MovePlan, facts: &JobFacts, now: Duration) {
         let left = (
             plan.total.moves as u64,
-            plan.total.bytes.or(sight.bytes.map(|it| if plan.moves.is_empty() { 0 } else { it })),
+            plan.total.bytes.or(facts.bytes.map(|it| if plan.moves.is_empty() { 0 } else { it })),
         );
         self.fruitless = self.fruitless.saturating_add(1);
         self.refusal.take_if(|_| plan.moves.is_empty());
-        let is_last = plan.moves.is_empty() && sight.is_idle();
-        let may_change = !sight.absent.is_empty() || !plan.silent_brokers.is_empty();
-        let is_hopeless = is_last && (sight.purpose != Purpose::Move || !may_change);
+        let is_last = plan.moves.is_empty() && facts.is_idle();
+        let may_change = !facts.absent.is_empty() || !plan.silent_brokers.is_empty();
+        let is_hopeless = is_last && (facts.purpose != Purpose::Move || !may_change);
         // Such a plan checks no disk, and so contains the very moves that did not fit.
-        if sight.bytes.is_some() && plan.total.bytes.is_none() && plan.total.copies > 0 {
+        if facts.bytes.is_some() && plan.total.bytes.is_none() && plan.total.copies > 0 {
             plan.moves.clear();
             let reason =
                 "waits for the brokers to report their disks again; a new job would check none";
@@ -117,10 +117,10 @@ impl Mover {
             tried: now,
             missed_since: None,
             for_racks: plan.moves.iter().filter_map(|it| it.awaited_broker).collect(),
-            pause: (now.saturating_sub(sight.now) * PLAN_PAUSE_FACTOR)
+            pause: (now.saturating_sub(facts.now) * PLAN_PAUSE_FACTOR)
                 .clamp(PLAN_PAUSE, PLAN_PAUSE_MAX),
-            open: sight.open.clone(),
-            absent: sight.absent.clone(),
+            open: facts.open.clone(),
+            absent: facts.absent.clone(),
             is_last,
             is_outdated: false,
             rest: plan,
@@ -146,57 +146,57 @@ impl Mover {
         self.has_elected = true;
     }
 
-    pub(crate) fn next(&mut self, sight: &Sight) -> Step {
-        self.progress.observe(sight);
+    pub(crate) fn next(&mut self, facts: &JobFacts) -> Step {
+        self.progress.observe(facts);
         let for_racks = self.plan.iter().flat_map(|plan| &plan.for_racks);
-        let since = |id: &BrokerId| (*id, self.missed.get(id).copied().unwrap_or(sight.now));
-        self.missed = sight.absent.iter().chain(for_racks).map(since).collect();
-        let redirected = self.redirections(sight);
+        let since = |id: &BrokerId| (*id, self.missed.get(id).copied().unwrap_or(facts.now));
+        self.missed = facts.absent.iter().chain(for_racks).map(since).collect();
+        let redirected = self.redirections(facts);
         if !redirected.is_empty() {
             self.plan.iter_mut().for_each(|plan| plan.is_outdated = true);
             return Step::Redirect(redirected);
         }
-        if !sight.is_running || sight.hold.is_some() {
+        if !facts.is_running || facts.hold.is_some() {
             self.plan.iter_mut().for_each(|plan| plan.is_outdated = true);
             return Step::Wait;
         }
-        let patient: Vec<_> = self.patient_for(sight).collect();
-        let Some(plan) = self.plan.as_mut().filter(|it| it.holds(sight)) else { return Step::Plan };
-        plan.is_last &= sight.is_idle();
-        plan.missed_since = plan.missed(sight).and(plan.missed_since.or(Some(sight.now)));
-        let moves = plan.take(sight, &patient);
+        let patient: Vec<_> = self.patient_for(facts).collect();
+        let Some(plan) = self.plan.as_mut().filter(|it| it.holds(facts)) else { return Step::Plan };
+        plan.is_last &= facts.is_idle();
+        plan.missed_since = plan.missed(facts).and(plan.missed_since.or(Some(facts.now)));
+        let moves = plan.take(facts, &patient);
         if !moves.is_empty() {
             return Step::Begin(moves);
         }
         if plan.is_last && !self.has_elected {
             return Step::Elect;
         }
-        if let Some(end) = plan.end(sight, self.hopeless_since) {
+        if let Some(end) = plan.end(facts, self.hopeless_since) {
             // The cluster refuses the end if a partition was added meanwhile.
             plan.is_outdated = true;
             return end;
         }
-        if plan.is_spent(sight, self.fruitless) { Step::Plan } else { Step::Wait }
+        if plan.is_spent(facts, self.fruitless) { Step::Plan } else { Step::Wait }
     }
 
     /// The brokers that may only be restarting.
-    fn patient_for(&self, sight: &Sight) -> impl Iterator<Item = BrokerId> {
+    fn patient_for(&self, facts: &JobFacts) -> impl Iterator<Item = BrokerId> {
         self.missed
             .iter()
-            .filter(|(_, since)| sight.now < **since + sight.replan_after)
+            .filter(|(_, since)| facts.now < **since + facts.replan_after)
             .map(|it| *it.0)
     }
 
     /// The moves that have waited long enough for a new replica, or that would fill its disk, with
     /// targets that lack it.
-    fn redirections(&mut self, sight: &Sight) -> Vec<PlannedMove> {
+    fn redirections(&mut self, facts: &JobFacts) -> Vec<PlannedMove> {
         let (before, mut moves) = (std::mem::take(&mut self.down), Vec::new());
-        for flight in &sight.flights {
+        for flight in &facts.flights {
             let mut lost: Vec<_> = flight.overfilled().collect();
             for id in flight.missed() {
-                let since = before.get(&(flight.key(), id)).copied().unwrap_or(sight.now);
+                let since = before.get(&(flight.key(), id)).copied().unwrap_or(facts.now);
                 self.down.insert((flight.key(), id), since);
-                if sight.now >= since + sight.replan_after || !sight.live.contains(&id) {
+                if facts.now >= since + facts.replan_after || !facts.live.contains(&id) {
                     lost.push(id);
                 }
             }
@@ -207,9 +207,9 @@ impl Mover {
     }
 
     /// The work that is left, and the cause of a wait. `None` before the first plan.
-    pub(crate) fn outlook(&self, sight: &Sight) -> Option<JobOutlook> {
+    pub(crate) fn outlook(&self, facts: &JobFacts) -> Option<JobOutlook> {
         let plan = self.plan.as_ref()?;
-        let (reason, is_blocked) = self.wait(plan, sight).unzip();
+        let (reason, is_blocked) = self.wait(plan, facts).unzip();
         Some(JobOutlook {
             waiting: Some(plan.left.0),
             bytes: plan.left.1,
@@ -221,12 +221,12 @@ impl Mover {
     }
 
     /// The cause of a wait, and whether it needs an operator.
-    fn wait(&self, plan: &Adopted, sight: &Sight) -> Option<(String, bool)> {
-        if let Some(first) = sight.flights.first() {
-            let troubles = sight.flights.iter().filter_map(|it| it.trouble(sight.replan_after));
-            let stall = sight.flights.iter().find_map(|it| self.progress.stall(it));
+    fn wait(&self, plan: &Adopted, facts: &JobFacts) -> Option<(String, bool)> {
+        if let Some(first) = facts.flights.first() {
+            let troubles = facts.flights.iter().filter_map(|it| it.trouble(facts.replan_after));
+            let stall = facts.flights.iter().find_map(|it| self.progress.stall(it));
             let is_blind = first.copies.iter().all(|it| it.progress.is_none());
-            let slow = (is_blind && sight.now >= self.last_begin + STALL).then(|| {
+            let slow = (is_blind && facts.now >= self.last_begin + STALL).then(|| {
                 let throttle = first.copies.iter().find_map(|it| it.throttle).map(|rate| {
                     format!("; it ends only if the throttle of {rate} bytes per second exceeds the traffic")
                 });
@@ -236,28 +236,28 @@ impl Mover {
             let troubles = stall.map(|text| (text, true)).into_iter().chain(troubles);
             return troubles.max_by_key(|(_, is_blocked)| *is_blocked).or(slow);
         }
-        if sight.free == 0 && plan.left.0 > 0 {
+        if facts.free == 0 && plan.left.0 > 0 {
             let text = "waits for other moves, which use up its limit; see `yakt partitions moves`";
             return Some((text.to_owned(), false));
         }
-        if let Some(other) = sight.other.as_ref().filter(|_| plan.left.0 == 0) {
+        if let Some(other) = facts.other.as_ref().filter(|_| plan.left.0 == 0) {
             let plain =
                 || (format!("waits for the move of {other}, which it did not begin"), false);
-            return Some(other.trouble(sight.replan_after).unwrap_or_else(plain));
+            return Some(other.trouble(facts.replan_after).unwrap_or_else(plain));
         }
         if plan.is_last {
-            return plan.obstacle(sight).map(|text| (text, sight.purpose != Purpose::Healing));
+            return plan.obstacle(facts).map(|text| (text, facts.purpose != Purpose::Healing));
         }
         // A single refusal is usual: a partition has changed since the plan.
-        let lasting = self.refusal.clone().filter(|(_, since)| sight.now >= *since + PLAN_PAUSE);
+        let lasting = self.refusal.clone().filter(|(_, since)| facts.now >= *since + PLAN_PAUSE);
         let awaited = plan
-            .awaited(sight)
+            .awaited(facts)
             .map(|id| (format!("waits for broker {id}, which is not active"), false));
-        let rack = self.patient_for(sight).find(|id| plan.for_racks.contains(id)).map(|id| {
+        let rack = self.patient_for(facts).find(|id| plan.for_racks.contains(id)).map(|id| {
             let text = format!(
                 "waits for broker {id}, because partitions would otherwise lack its rack; goes on \
                  without it after {:?}",
-                sight.replan_after
+                facts.replan_after
             );
             (text, false)
         });
@@ -267,21 +267,21 @@ impl Mover {
 
 impl Adopted {
     /// A broker that has returned may free stuck partitions, and should get its share.
-    fn holds(&self, sight: &Sight) -> bool {
+    fn holds(&self, facts: &JobFacts) -> bool {
         !self.is_outdated
-            && sight.open.is_subset(&self.open)
-            && self.absent.is_subset(&sight.absent)
+            && facts.open.is_subset(&self.open)
+            && self.absent.is_subset(&facts.absent)
     }
 
     /// The next moves. Those to an absent broker stay, because it may only be restarting. So do
     /// those that leave out the rack of a broker for which the job is `patient`.
-    fn take(&mut self, sight: &Sight, patient: &[BrokerId]) -> Vec<PlannedMove> {
+    fn take(&mut self, facts: &JobFacts, patient: &[BrokerId]) -> Vec<PlannedMove> {
         let is_possible = |it: &mut PlannedMove| {
-            it.added().all(|id| sight.open.contains(&id))
+            it.added().all(|id| facts.open.contains(&id))
                 && it.awaited_broker.is_none_or(|id| !patient.contains(&id))
         };
         let moves: Vec<_> =
-            self.rest.moves.extract_if(.., is_possible).take(sight.free.min(BATCH_MAX)).collect();
+            self.rest.moves.extract_if(.., is_possible).take(facts.free.min(BATCH_MAX)).collect();
         let bytes = moves.iter().filter_map(|it| it.bytes).fold(0, u64::saturating_add);
         self.left_before = self.left;
         self.left.0 = self.left.0.saturating_sub(moves.len() as u64);
@@ -289,41 +289,41 @@ impl Adopted {
         moves
     }
 
-    fn missed(&self, sight: &Sight) -> Option<BrokerId> {
-        self.open.intersection(&sight.absent).next().copied()
+    fn missed(&self, facts: &JobFacts) -> Option<BrokerId> {
+        self.open.intersection(&facts.absent).next().copied()
     }
 
     /// A target that may only be restarting, and for which the remaining moves wait. A plan without
     /// it may put two replicas into one rack, and a rebalance would end without it.
-    fn awaited(&self, sight: &Sight) -> Option<BrokerId> {
-        let is_patient = sight.now < self.missed_since? + sight.replan_after;
-        self.missed(sight).filter(|_| is_patient && self.left.0 > 0)
+    fn awaited(&self, facts: &JobFacts) -> Option<BrokerId> {
+        let is_patient = facts.now < self.missed_since? + facts.replan_after;
+        self.missed(facts).filter(|_| is_patient && self.left.0 > 0)
     }
 
     /// Whether another plan is due, now that no move of this one can begin.
-    fn is_spent(&self, sight: &Sight, fruitless: u32) -> bool {
-        let age = sight.now.saturating_sub(self.tried);
+    fn is_spent(&self, facts: &JobFacts, fruitless: u32) -> bool {
+        let age = facts.now.saturating_sub(self.tried);
         if self.left.0 == 0 {
-            return sight.is_idle() && (!self.is_last || age >= self.pause);
+            return facts.is_idle() && (!self.is_last || age >= self.pause);
         }
 
-        sight.free > 0 && self.awaited(sight).is_none() && (fruitless == 0 || age >= self.pause)
+        facts.free > 0 && self.awaited(facts).is_none() && (fruitless == 0 || age >= self.pause)
     }
 
     /// A job fails only if no broker can return, and a second plan has confirmed the obstacle.
-    fn end(&self, sight: &Sight, hopeless_since: Option<Duration>) -> Option<Step> {
-        let failure = self.is_last.then(|| self.obstacle(sight))?;
-        let patience = if sight.purpose == Purpose::Rebalance { SILENCE_MAX } else { PLAN_PAUSE };
+    fn end(&self, facts: &JobFacts, hopeless_since: Option<Duration>) -> Option<Step> {
+        let failure = self.is_last.then(|| self.obstacle(facts))?;
+        let patience = if facts.purpose == Purpose::Rebalance { SILENCE_MAX } else { PLAN_PAUSE };
         let is_confirmed = hopeless_since.is_some_and(|since| self.tried >= since + patience);
         (failure.is_none() || is_confirmed).then_some(Step::End(failure))
     }
 
     /// The reason why a plan without moves has not reached the goal.
-    fn obstacle(&self, sight: &Sight) -> Option<String> {
+    fn obstacle(&self, facts: &JobFacts) -> Option<String> {
         let Some(first) = self.rest.stuck.first() else {
             // A silent broker gets no copies, which matters only if it has too few.
             let mut open = self.rest.brokers.iter().filter(|it| {
-                sight.purpose == Purpose::Rebalance && sight.open.contains(&it.broker_id)
+                facts.purpose == Purpose::Rebalance && facts.open.contains(&it.broker_id)
             });
             let most = open.clone().map(|it| it.replicas[1]).max()?;
             let silent = open
@@ -337,10 +337,10 @@ impl Adopted {
             ..=1 => "stays".to_owned(),
             count => format!("and {} more stay", count - 1),
         };
-        let hope = sight
+        let hope = facts
             .absent
             .first()
-            .filter(|_| sight.purpose != Purpose::Healing)
+            .filter(|_| facts.purpose != Purpose::Healing)
             .map(|id| format!("; broker {id} is not active"));
         let (topic, number, reason) = (&first.topic, first.partition_id, &first.reason);
         Some(format!("{topic}/{number} {who}: {reason}{}", hope.unwrap_or_default()))

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use yakt_metadata::{BrokerId, PartitionKey};
 
-use super::sight::{Copying, Moving, Sight};
+use super::facts::{Copying, JobFacts, Moving};
 
 /// A copy is stalled if it has come no closer to its end in this time. A throttled broker pauses
 /// for some seconds, and so does one whose leader changes.
@@ -65,14 +65,14 @@ pub(super) struct Progress(BTreeMap<(PartitionKey, BrokerId), Checkpoint>);
 
 impl Progress {
     /// Without any sizes, a long copy cannot be told from a stalled one.
-    pub(super) fn observe(&mut self, sight: &Sight) {
+    pub(super) fn observe(&mut self, facts: &JobFacts) {
         let before = std::mem::take(&mut self.0);
-        for flight in sight.flights.iter().filter(|it| it.leader.is_some()) {
+        for flight in facts.flights.iter().filter(|it| it.leader.is_some()) {
             for Copying { broker, progress, .. } in &flight.copies {
-                let (key, at) = ((flight.key(), *broker), sight.now);
+                let (key, at) = ((flight.key(), *broker), facts.now);
                 let first = Checkpoint { at, progress: *progress, stall: None };
                 let next = before.get(&key).map_or(first, |it| it.follow(at, *progress));
-                if !flight.down.contains(broker) && (progress.is_some() || sight.bytes.is_some()) {
+                if !flight.down.contains(broker) && (progress.is_some() || facts.bytes.is_some()) {
                     self.0.insert(key, next);
                 }
             }

@@ -9,9 +9,9 @@ fn ids<T: FromIterator<BrokerId>>(numbers: &[u32]) -> T {
     numbers.iter().map(|number| BrokerId::try_from(*number).unwrap()).collect()
 }
 
-fn sight(seconds: u64, absent: &[u32]) -> Sight {
+fn facts(seconds: u64, absent: &[u32]) -> JobFacts {
     let (live, absent): (BTreeSet<_>, BTreeSet<_>) = (ids(&[1, 2, 3, 4, 5]), ids(absent));
-    Sight {
+    JobFacts {
         now: Duration::from_secs(seconds),
         is_running: true,
         free: 2,
@@ -19,12 +19,12 @@ fn sight(seconds: u64, absent: &[u32]) -> Sight {
         open: &live - &absent,
         live,
         absent,
-        ..Sight::default()
+        ..JobFacts::default()
     }
 }
 
 /// A move from 1,2,3 to 4,5,3.
-fn moving(seconds: u64, isr: &[u32], down: &[u32]) -> Sight {
+fn moving(seconds: u64, isr: &[u32], down: &[u32]) -> JobFacts {
     let partition = PartitionRecord {
         partition_id: PartitionId::MIN,
         topic: Uuid::nil(),
@@ -44,12 +44,12 @@ fn moving(seconds: u64, isr: &[u32], down: &[u32]) -> Sight {
     let (leader, needed, copies) = Default::default();
     let flights =
         vec![Moving { topic, partition, origin, down: ids(down), needed, leader, copies }];
-    Sight { flights, is_running: false, ..sight(seconds, down) }
+    JobFacts { flights, is_running: false, ..facts(seconds, down) }
 }
 
 /// Gives the mover a plan with one move to each of `targets`.
-fn plan(mover: &mut Mover, sight: &Sight, targets: &[u32], stuck: usize) {
-    assert_eq!(mover.next(sight), Step::Plan);
+fn plan(mover: &mut Mover, facts: &JobFacts, targets: &[u32], stuck: usize) {
+    assert_eq!(mover.next(facts), Step::Plan);
     let moves = targets.iter().map(|to| {
         json!({"topic": "t", "topicUUID": Uuid::nil(), "partitionId": to, "replicas": [1], "target": [to]})
     });
@@ -58,7 +58,7 @@ fn plan(mover: &mut Mover, sight: &Sight, targets: &[u32], stuck: usize) {
         "stuck": vec![json!({"topic": "t", "partitionId": 9, "reason": "no room"}); stuck],
         "total": {"moves": targets.len(), "copies": targets.len(), "stuck": stuck},
     });
-    mover.adopt(serde_json::from_value(plan).unwrap(), sight, sight.now);
+    mover.adopt(serde_json::from_value(plan).unwrap(), facts, facts.now);
 }
 
 fn targets(step: Step) -> Vec<u32> {
@@ -79,17 +79,17 @@ fn a_short_restart_costs_no_copy() {
 fn a_member_of_the_last_full_isr_is_not_given_up() {
     let mut mover = Mover::default();
     for seconds in [0, 61] {
-        let mut sight = moving(seconds, &[1], &[5]);
-        sight.flights[0].needed = ids(&[5]);
-        assert_eq!(mover.next(&sight), Step::Wait);
-        assert!(sight.flights[0].trouble(sight.replan_after).is_some_and(|it| it.1));
+        let mut facts = moving(seconds, &[1], &[5]);
+        facts.flights[0].needed = ids(&[5]);
+        assert_eq!(mover.next(&facts), Step::Wait);
+        assert!(facts.flights[0].trouble(facts.replan_after).is_some_and(|it| it.1));
     }
 }
 
 #[test]
 fn old_replicas_replace_only_those_for_which_a_move_waits() {
     let next = |isr: &[u32], down: &[u32]| {
-        Mover::default().next(&Sight { replan_after: Duration::ZERO, ..moving(0, isr, down) })
+        Mover::default().next(&JobFacts { replan_after: Duration::ZERO, ..moving(0, isr, down) })
     };
     assert_eq!(targets(next(&[1], &[4, 5])), [1, 2, 3]);
     assert_eq!(targets(next(&[1, 4, 5], &[2, 3])), [4, 5, 1]);
@@ -98,14 +98,14 @@ fn old_replicas_replace_only_those_for_which_a_move_waits() {
 
 #[test]
 fn a_job_ends_after_an_empty_plan_and_the_elections() {
-    let (mut mover, now) = (Mover::default(), sight(0, &[2]));
-    plan(&mut mover, &sight(0, &[]), &[2, 3, 4, 5], 0);
+    let (mut mover, now) = (Mover::default(), facts(0, &[2]));
+    plan(&mut mover, &facts(0, &[]), &[2, 3, 4, 5], 0);
     for expected in [&[3, 4][..], &[5]] {
         assert_eq!(targets(mover.next(&now)), expected);
         mover.note_outcome(Ok(()), now.now);
     }
     assert_eq!(mover.outlook(&now).unwrap().waiting, Some(1));
-    let now = sight(60, &[2]);
+    let now = facts(60, &[2]);
     plan(&mut mover, &now, &[], 0);
     assert_eq!(mover.next(&now), Step::Elect);
     mover.note_elections();
@@ -116,19 +116,19 @@ fn a_job_ends_after_an_empty_plan_and_the_elections() {
 fn a_stuck_job_fails_only_when_no_broker_can_return() {
     let mut mover = Mover::default();
     mover.note_elections();
-    for now in [sight(0, &[2]), sight(2, &[2]), sight(3, &[])] {
+    for now in [facts(0, &[2]), facts(2, &[2]), facts(3, &[])] {
         plan(&mut mover, &now, &[], 1);
         assert_eq!(mover.next(&now), Step::Wait);
         assert!(mover.outlook(&now).unwrap().is_blocked);
     }
-    plan(&mut mover, &sight(5, &[]), &[], 1);
-    assert_eq!(mover.next(&sight(5, &[])), Step::End(Some("t/9 stays: no room".into())));
+    plan(&mut mover, &facts(5, &[]), &[], 1);
+    assert_eq!(mover.next(&facts(5, &[])), Step::End(Some("t/9 stays: no room".into())));
 }
 
 #[test]
 fn refused_moves_are_planned_again_after_a_pause_and_then_reported() {
     let mut mover = Mover::default();
-    for (now, reason) in [(sight(0, &[]), None), (sight(2, &[]), Some("no"))] {
+    for (now, reason) in [(facts(0, &[]), None), (facts(2, &[]), Some("no"))] {
         plan(&mut mover, &now, &[2], 0);
         assert_eq!(targets(mover.next(&now)), [2]);
         mover.note_outcome(Err("no".into()), now.now);
@@ -139,7 +139,7 @@ fn refused_moves_are_planned_again_after_a_pause_and_then_reported() {
 
 #[test]
 fn a_job_that_knew_sizes_begins_no_copy_without_them() {
-    let (mut mover, now) = (Mover::default(), Sight { bytes: Some(7), ..sight(0, &[]) });
+    let (mut mover, now) = (Mover::default(), JobFacts { bytes: Some(7), ..facts(0, &[]) });
     plan(&mut mover, &now, &[2], 0);
     assert_eq!(mover.next(&now), Step::Wait);
     assert_eq!(mover.outlook(&now).unwrap().bytes, Some(7));
@@ -149,26 +149,28 @@ fn a_job_that_knew_sizes_begins_no_copy_without_them() {
 fn an_idle_job_waits_for_a_target_that_restarts() {
     for purpose in [Purpose::Move, Purpose::Rebalance] {
         let mut mover = Mover::default();
-        plan(&mut mover, &sight(0, &[]), &[2], 0);
-        let steps = [500, 559, 560].map(|now| mover.next(&Sight { purpose, ..sight(now, &[2]) }));
+        plan(&mut mover, &facts(0, &[]), &[2], 0);
+        let steps =
+            [500, 559, 560].map(|now| mover.next(&JobFacts { purpose, ..facts(now, &[2]) }));
         assert_eq!(steps, [Step::Wait, Step::Wait, Step::Plan]);
     }
 }
 
 /// The move of [`moving`], in which broker 5 has copied `stored` bytes, and lacks `left`.
-fn copying(seconds: u64, bytes: Option<(u64, u64)>, throttle: Option<u64>) -> Sight {
-    let mut sight = Sight { is_running: true, bytes: Some(0), ..moving(seconds, &[1, 3, 4], &[]) };
+fn copying(seconds: u64, bytes: Option<(u64, u64)>, throttle: Option<u64>) -> JobFacts {
+    let mut facts =
+        JobFacts { is_running: true, bytes: Some(0), ..moving(seconds, &[1, 3, 4], &[]) };
     let progress = bytes.map(|(stored, left)| CopyProgress { stored, left, fits: true });
-    sight.flights[0].leader = ids::<Vec<_>>(&[1]).pop();
-    sight.flights[0].copies = vec![Copying { broker: 5.try_into().unwrap(), progress, throttle }];
-    sight
+    facts.flights[0].leader = ids::<Vec<_>>(&[1]).pop();
+    facts.flights[0].copies = vec![Copying { broker: 5.try_into().unwrap(), progress, throttle }];
+    facts
 }
 
 #[test]
 fn a_copy_that_no_longer_fits_is_given_up_immediately() {
-    let mut sight = copying(0, Some((1, 9)), None);
-    sight.flights[0].copies[0].progress.as_mut().unwrap().fits = false;
-    assert_eq!(targets(Mover::default().next(&sight)), [4, 1, 3]);
+    let mut facts = copying(0, Some((1, 9)), None);
+    facts.flights[0].copies[0].progress.as_mut().unwrap().fits = false;
+    assert_eq!(targets(Mover::default().next(&facts)), [4, 1, 3]);
 }
 
 #[test]
@@ -211,7 +213,7 @@ fn a_copy_without_progress_is_blocked_with_its_cause() {
 fn a_job_waits_for_a_rack_as_long_as_for_a_target() {
     let (mut mover, awaited) = (Mover::default(), ids::<BTreeSet<_>>(&[2]));
     for seconds in [10, 69] {
-        let now = sight(seconds, &[2]);
+        let now = facts(seconds, &[2]);
         plan(&mut mover, &now, &[4], 0);
         let adopted = mover.plan.as_mut().unwrap();
         adopted.rest.moves[0].awaited_broker = awaited.first().copied();
@@ -219,13 +221,13 @@ fn a_job_waits_for_a_rack_as_long_as_for_a_target() {
         assert_eq!(mover.next(&now), Step::Wait);
         assert!(mover.outlook(&now).unwrap().reason.unwrap().contains("lack its rack"));
     }
-    assert_eq!(targets(mover.next(&sight(70, &[2]))), [4]);
+    assert_eq!(targets(mover.next(&facts(70, &[2]))), [4]);
 }
 
 #[test]
 fn a_job_of_healing_begins_nothing_during_a_hold() {
     let mut mover = Mover::default();
-    plan(&mut mover, &sight(0, &[]), &[2], 0);
-    assert_eq!(mover.next(&Sight { hold: Some("many".into()), ..sight(1, &[]) }), Step::Wait);
-    assert_eq!(mover.next(&sight(2, &[])), Step::Plan);
+    plan(&mut mover, &facts(0, &[]), &[2], 0);
+    assert_eq!(mover.next(&JobFacts { hold: Some("many".into()), ..facts(1, &[]) }), Step::Wait);
+    assert_eq!(mover.next(&facts(2, &[])), Step::Plan);
 }

@@ -15,10 +15,10 @@ use yakt_cluster::node::{Consistency, Term};
 use yakt_cluster::quiet::Quiet;
 use yakt_metadata::{Command, JobChange, JobGoal, JobMove, PartitionKey, State, StoredJob};
 
-use super::sight::sight;
+use super::facts::facts;
 use crate::api::PlannedMove;
 use crate::leader::{CHANGE_LIMIT, elect_preferred_leaders};
-use crate::mover::{Copies, Mover, Sight, Step};
+use crate::mover::{Copies, JobFacts, Mover, Step};
 use crate::service::plans::{BRIEF_PATIENCE, FULL_PATIENCE, Planner, Shortage};
 use crate::service::{Node, ServiceError, holds};
 
@@ -191,17 +191,17 @@ impl<E: Env> Driver<'_, E> {
         let state: &State = &view.state;
         let job = state.jobs().all.get(&self.id).filter(|job| job.since == self.since);
         let Some(job) = job else { return Ok(false) };
-        let sight = sight(state, job, &look.of_jobs, self.now());
-        match self.mover.next(&sight) {
-            Step::Plan => self.plan(job, &sight).await?,
+        let facts = facts(state, job, &look.of_jobs, self.now());
+        match self.mover.next(&facts) {
+            Step::Plan => self.plan(job, &facts).await?,
             Step::Begin(moves) => {
-                if !self.begin(job, &sight, moves).await? {
+                if !self.begin(job, &facts, moves).await? {
                     // A refused command stores no outlook.
-                    return self.advance(job, &sight, &[]).await.map(|()| false);
+                    return self.advance(job, &facts, &[]).await.map(|()| false);
                 }
             }
             Step::Redirect(moves) => {
-                self.advance(job, &sight, &moves).await?;
+                self.advance(job, &facts, &moves).await?;
                 let moves = moves.len();
                 tracing::warn!(
                     job = self.id,
@@ -211,19 +211,19 @@ impl<E: Env> Driver<'_, E> {
             }
             Step::Elect => return Ok(self.elect(state, job).await),
             Step::End(failure) => {
-                self.advance(job, &sight, &[]).await?;
+                self.advance(job, &facts, &[]).await?;
                 self.end(failure).await?;
             }
-            Step::Wait => return self.advance(job, &sight, &[]).await.map(|()| false),
+            Step::Wait => return self.advance(job, &facts, &[]).await.map(|()| false),
         }
         Ok(true)
     }
 
-    async fn plan(&mut self, job: &StoredJob, sight: &Sight) -> Result<(), ServiceError> {
+    async fn plan(&mut self, job: &StoredJob, facts: &JobFacts) -> Result<(), ServiceError> {
         let goal = job.goal.clone();
         let Leader { node, planner, .. } = self.leader;
         match planner.plan(node, goal, Consistency::Linearizable, FULL_PATIENCE).await {
-            Ok(plan) => self.mover.adopt(plan, sight, self.now()),
+            Ok(plan) => self.mover.adopt(plan, facts, self.now()),
             Err(ServiceError::Rejected(refusal)) if job.flights.is_empty() => {
                 self.end(Some(refusal.message)).await?;
             }
@@ -236,7 +236,7 @@ impl<E: Env> Driver<'_, E> {
     async fn begin(
         &mut self,
         job: &StoredJob,
-        sight: &Sight,
+        facts: &JobFacts,
         mut moves: Vec<PlannedMove>,
     ) -> Result<bool, ServiceError> {
         // After a long move, the last reports have expired.
@@ -249,7 +249,7 @@ impl<E: Env> Driver<'_, E> {
         self.moved.extend(moves.iter().map(PlannedMove::key));
         let outcome = match full.filter(|_| moves.is_empty()) {
             Some(id) => Err(format!("waits for room on broker {id}")),
-            None => self.advance(job, sight, &moves).await.map_err(|error| error.to_string()),
+            None => self.advance(job, facts, &moves).await.map_err(|error| error.to_string()),
         };
         let has_begun = outcome.is_ok();
         let crowded = moves.iter().filter(|it| it.fewer_racks).count();
@@ -268,11 +268,11 @@ impl<E: Env> Driver<'_, E> {
     async fn advance(
         &self,
         job: &StoredJob,
-        sight: &Sight,
+        facts: &JobFacts,
         moves: &[PlannedMove],
     ) -> Result<(), ServiceError> {
-        let mut outlook = self.mover.outlook(sight).unwrap_or_else(|| job.outlook.clone());
-        if let Some(hold) = sight.hold.as_ref().filter(|_| sight.flights.is_empty()) {
+        let mut outlook = self.mover.outlook(facts).unwrap_or_else(|| job.outlook.clone());
+        if let Some(hold) = facts.hold.as_ref().filter(|_| facts.flights.is_empty()) {
             (outlook.reason, outlook.is_blocked) =
                 (Some(format!("healing holds back: {hold}")), false);
         }

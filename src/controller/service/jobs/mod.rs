@@ -22,7 +22,7 @@ use crate::api::{
 
 mod admission;
 pub(super) mod drive;
-mod sight;
+mod facts;
 pub(super) mod status;
 
 /// Largest number of brokers in a request.

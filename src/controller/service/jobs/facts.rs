@@ -6,7 +6,7 @@ use std::time::Duration;
 use yakt_metadata::limits::JOB_MOVES_MAX;
 use yakt_metadata::{BrokerId, JobGoal, PartitionRecord, State, StoredJob};
 
-use crate::mover::{Copies, Copying, Moving, Purpose, Sight};
+use crate::mover::{Copies, Copying, JobFacts, Moving, Purpose};
 use crate::service::plans::leader_of;
 
 fn moving(
@@ -34,7 +34,7 @@ fn moving(
 }
 
 /// Costs O(brokers + moves in flight).
-pub(super) fn sight(state: &State, job: &StoredJob, copies: &Copies, now: Duration) -> Sight {
+pub(super) fn facts(state: &State, job: &StoredJob, copies: &Copies, now: Duration) -> JobFacts {
     let flights = job.flights.iter().filter_map(|((topic, id), flight)| {
         let origin = (!flight.is_restored).then(|| flight.origin.clone());
         moving(state, copies, state.partition(topic, *id)?.fields, origin)
@@ -50,7 +50,7 @@ pub(super) fn sight(state: &State, job: &StoredJob, copies: &Copies, now: Durati
             || state.broker(&(*id).into()).is_some_and(|it| !it.fields.is_active())
     };
     let free = usize::from(job.max_moves).saturating_sub(state.partition_troubles().moving);
-    Sight {
+    JobFacts {
         now,
         is_running: job.is_running(),
         bytes: job.outlook.bytes,

@@ -21,7 +21,7 @@ pub(crate) enum Purpose {
 }
 
 #[derive(Default)]
-pub(crate) struct Sight {
+pub(crate) struct JobFacts {
     pub(crate) now: Duration,
     /// Whether further moves may begin.
     pub(crate) is_running: bool,
@@ -46,7 +46,7 @@ pub(crate) struct Sight {
     pub(crate) absent: BTreeSet<BrokerId>,
 }
 
-impl Sight {
+impl JobFacts {
     pub(super) const fn is_idle(&self) -> bool {
         self.flights.is_empty() && self.other.is_none()
     }
