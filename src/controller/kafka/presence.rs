@@ -8,7 +8,8 @@ use std::time::Duration;
 use yakt_cluster::env::{Env, rt};
 use yakt_metadata::{Command, Fallbacks, KafkaMode, RecordOffset, RejectionCode, State, Switch};
 
-use super::front::{Front, Trouble};
+use super::local::{LocalController, Trouble};
+use super::log::LogServer;
 use crate::service::{ServiceError, WriteOptions};
 
 /// Pause between two looks at the cluster.
@@ -20,18 +21,27 @@ const FIRST_INTERVAL: Duration = Duration::from_millis(20);
 /// A leader with a listener announces it within this time, even on a slow disk.
 const ANNOUNCEMENT_LIMIT: Duration = Duration::from_secs(5);
 
-impl<E: Env> Front<E> {
+/// Keeps this node in the list of controllers.
+pub(super) struct Presence<'a, E: Env> {
+    local: &'a LocalController<E>,
+    log: &'a LogServer<E>,
+}
+
+impl<'a, E: Env> Presence<'a, E> {
+    pub(super) const fn new(local: &'a LocalController<E>, log: &'a LogServer<E>) -> Self {
+        Self { local, log }
+    }
+
     /// Runs until the cluster refuses this node's settings, and returns the reason.
     pub(super) async fn attend(&self) -> String {
-        let (node, mut pause) = (self.service.node(), FIRST_INTERVAL);
+        let (node, mut pause) = (self.local.node(), FIRST_INTERVAL);
         let mut reachable = rt::now::<E>();
         loop {
             rt::sleep::<E>(pause).await;
-            self.snapshots.forget_idle();
-            self.voters.look(node);
+            self.log.refresh();
             self.watch_leader(&mut reachable);
             let Some(view) = node.image().filter(|_| node.is_ready()) else { continue };
-            if !self.options.shadow.is_empty()
+            if !self.local.options().shadow.is_empty()
                 && !view.state.has_inherited()
                 && view.state.next_offset() > RecordOffset::ZERO
             {
@@ -40,7 +50,8 @@ impl<E: Env> Front<E> {
             }
             let change = match view.state.kafka() {
                 Some(kafka) => match self
-                    .options
+                    .local
+                    .options()
                     .chosen_cluster_id()
                     .filter(|id| !["", id].contains(&kafka.cluster_id_text()))
                 {
@@ -57,7 +68,10 @@ impl<E: Env> Front<E> {
             drop(view);
             pause = INTERVAL;
             let Some(change) = change else { continue };
-            match (self.service.write(change.clone(), WriteOptions::default()).await, change) {
+            match (
+                self.local.service().write(change.clone(), WriteOptions::default()).await,
+                change,
+            ) {
                 (Ok(_), _) => pause = FIRST_INTERVAL,
                 (Err(ServiceError::Rejected(refusal)), Command::Announce(_))
                     if refusal.code != RejectionCode::NotInControl =>
@@ -65,7 +79,7 @@ impl<E: Env> Front<E> {
                     return format!("{refusal}; check --kafka-id-offset");
                 }
                 (Err(error), _) => {
-                    self.warn(
+                    self.local.warn(
                         Trouble::Mode,
                         format_args!("cannot serve Kafka's brokers yet: {error}"),
                     );
@@ -76,9 +90,10 @@ impl<E: Env> Front<E> {
 
     /// Warns of a leader without a listener. `reachable` is the last time that there was none such.
     fn watch_leader(&self, reachable: &mut rt::Instant<E>) {
-        let (node, now) = (self.service.node(), rt::now::<E>());
+        let (node, now) = (self.local.node(), rt::now::<E>());
         let is_unknown = node.is_ready()
             && self
+                .local
                 .leadership()
                 .is_some_and(|it| it.leader.is_none() && it.view.state.check_control().is_ok());
         match node.known_leader().filter(|_| is_unknown) {
@@ -88,37 +103,39 @@ impl<E: Env> Front<E> {
                 let text = format_args!(
                     "brokers cannot reach the leader; start node {leader} with --kafka"
                 );
-                self.warn(Trouble::Leader, text);
+                self.local.warn(Trouble::Leader, text);
             }
         }
     }
 
     /// The change that turns Kafka mode on, if a node may do that by itself.
     fn first_change(&self, state: &State) -> Option<Command> {
-        if !self.options.shadow.is_empty() {
+        if !self.local.options().shadow.is_empty() {
             return Some(Command::Switch { turn: 0, step: Switch::Shadow });
         }
         if !state.is_unused() || state.kafka_obstacles().next().is_some() {
             let text = "this cluster has metadata from before --kafka; it serves Kafka's \
                         brokers after `yakt kafka enable`";
-            self.warn(Trouble::Mode, format_args!("{text}"));
+            self.local.warn(Trouble::Mode, format_args!("{text}"));
             return None;
         }
         // A release may begin with eligible leader replicas, and so with the minimum in the file.
-        let given = Fallbacks::choose(&self.options.properties).0;
-        if self.options.release.is_some() && state.fallbacks().given.is_empty() && !given.is_empty()
+        let given = Fallbacks::choose(&self.local.options().properties).0;
+        if self.local.options().release.is_some()
+            && state.fallbacks().given.is_empty()
+            && !given.is_empty()
         {
             return Some(Command::NoteSettings(Fallbacks { given, ..Fallbacks::default() }));
         }
-        self.service.founding(true).ok()
+        self.local.service().founding(true).ok()
     }
 
     /// The next change that brings the controllers in line with the members.
     fn due_change(&self, kafka: &KafkaMode) -> Option<Command> {
-        if !kafka.controllers().any(|known| *known == self.own) {
-            return Some(Command::Announce(self.own.clone()));
+        if !kafka.controllers().any(|known| known == self.local.own()) {
+            return Some(Command::Announce(self.local.own().clone()));
         }
-        let status = self.service.node().status();
+        let status = self.local.node().status();
         let leader = status.leader?;
         let mut nodes = kafka.controllers().map(|known| known.node);
         let left = nodes.find(|node| status.nodes.iter().all(|member| member.id != *node));

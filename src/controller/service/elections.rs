@@ -38,7 +38,7 @@ impl ComparedPartitions {
 
 impl<E: Env> Service<E> {
     pub(crate) fn comparer(&self) -> &Comparer {
-        self.0.duties.controller.comparer()
+        self.0.leader.controller().comparer()
     }
 
     /// Compares the logs of those `partitions` that are offline in `view`, which has the cluster time.

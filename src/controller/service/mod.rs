@@ -4,6 +4,7 @@
 //!
 //! | file | operations |
 //! |---|---|
+//! | `leader_loop` | the leader's main loop |
 //! | `brokers`, `topics`, `partitions`, `settings`, `scram` | the operations on these objects |
 //! | `elections` | unclean elections, which compare logs |
 //! | `jobs` | jobs and cordons, and the leader's work on jobs |
@@ -29,7 +30,7 @@ use yakt_metadata::State;
 
 use self::contact::Contact;
 use self::kafka::KafkaListener;
-use self::migration::Duties;
+use self::leader_loop::LeaderLoop;
 use self::stop::LastForecast;
 use self::waiting_room::WaitingRoom;
 
@@ -45,6 +46,7 @@ mod health;
 mod holds;
 mod jobs;
 mod kafka;
+mod leader_loop;
 mod metrics;
 mod migration;
 mod partitions;
@@ -94,7 +96,7 @@ struct Parts<E: Env> {
     room: WaitingRoom,
     contact: Contact,
     last_forecast: LastForecast,
-    duties: Arc<Duties<E>>,
+    leader: Arc<LeaderLoop<E>>,
     kafka_listener: Mutex<Option<KafkaListener>>,
 }
 
@@ -112,18 +114,18 @@ impl<E: Env> Service<E> {
     ///
     /// When called twice for one node.
     pub(crate) fn new(node: Node<E>) -> Self {
-        let duties = Duties::new();
-        node.serve_as_leader(Arc::<Duties<E>>::clone(&duties));
-        let reporter = Arc::clone(&duties);
+        let leader = Arc::new(LeaderLoop::new());
+        node.serve_as_leader(Arc::<LeaderLoop<E>>::clone(&leader));
+        let reporter = Arc::clone(&leader);
         node.add_metrics(move |to, state| {
-            let report = reporter.report(state).filter(|_| to.leads());
+            let report = reporter.preflight().report(state).filter(|_| to.leads());
             metrics::add(to, state, report.as_ref());
             if to.leads() {
-                reporter.planner.glance(state).add_metrics(to, state);
+                reporter.planner().glance(state).add_metrics(to, state);
             }
         });
         let (queue, room, contact, last_forecast, kafka_listener) = Default::default();
-        Self(Arc::new(Parts { node, queue, room, contact, last_forecast, duties, kafka_listener }))
+        Self(Arc::new(Parts { node, queue, room, contact, last_forecast, leader, kafka_listener }))
     }
 
     /// The node.

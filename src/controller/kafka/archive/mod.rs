@@ -23,16 +23,15 @@ use xxhash_rust::xxh3::xxh3_64;
 use self::backlog::Backlog;
 pub(super) use self::frame::Frame;
 pub(super) use self::ring::Budget;
+use self::ring::Ring;
+use self::segment::Segment;
+use crate::service::Node;
 use yakt_base::codec::{decode_versioned, encode_versioned};
 use yakt_base::probe::{buggify, sometimes};
 use yakt_cluster::env::{Env, rt};
 use yakt_cluster::raft::companion::{AnyCompanion, Companion};
 use yakt_cluster::raft::config::FRAME_BYTES_MAX;
 use yakt_metadata::{RecordOffset, State};
-
-use self::ring::Ring;
-use self::segment::Segment;
-use crate::service::Node;
 
 mod backlog;
 mod frame;

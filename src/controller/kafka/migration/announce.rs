@@ -13,7 +13,7 @@ use yakt_metadata::{
 };
 
 use super::calls::{ANONYMOUS, Peer};
-use super::turn::{Halt, Turn};
+use super::phase_driver::{Halt, PhaseDriver};
 use crate::kafka::number::{int, long};
 use crate::kafka::protocol::quorum::Leader;
 use crate::kafka::render;
@@ -24,10 +24,10 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// From this level of `metadata.version` on, every broker has Kafka 4.2, and cannot stray.
 const STRAYLESS_LEVEL: u16 = 29;
 
-impl<E: Env> Turn<'_, E> {
+impl<E: Env> PhaseDriver<'_, E> {
     /// Keeps announcing to each voter, and notes the answers.
     async fn announce(&self) -> Infallible {
-        join_all(self.front.old_voters().into_iter().map(|voter| self.announce_to(voter))).await;
+        join_all(self.quorum.old_voters().into_iter().map(|voter| self.announce_to(voter))).await;
         std::future::pending().await
     }
 
@@ -38,21 +38,21 @@ impl<E: Env> Turn<'_, E> {
     }
 
     async fn announce_to(&self, voter: KafkaVoter) {
-        let mut peer = Peer::new(self.front, voter.addr());
+        let mut peer = Peer::new(self.quorum, voter.addr());
         loop {
             if let Some(epoch) = self.epoch_for(&voter) {
                 let answer = self.tell(&mut peer, &voter, epoch).await;
-                let (mut sight, now) = (self.front.sight.lock(), rt::now::<E>());
+                let (mut news, now) = (self.news.lock(), rt::now::<E>());
                 match answer {
                     Ok(leader) => {
-                        sight.signposts.insert(voter.id, (now, leader));
-                        sight.silent.remove(&voter.id);
-                        sight.fetched.entry(voter.id).or_insert(now);
+                        news.signposts.insert(voter.id, (now, leader));
+                        news.silent.remove(&voter.id);
+                        news.fetched.entry(voter.id).or_insert(now);
                     }
                     Err(error) => {
                         tracing::debug!(error, "one of Kafka's controllers is silent");
-                        sight.silent.insert(voter.id);
-                        sight.fetched.remove(&voter.id);
+                        news.silent.insert(voter.id);
+                        news.fetched.remove(&voter.id);
                     }
                 }
             }
@@ -62,7 +62,7 @@ impl<E: Env> Turn<'_, E> {
 
     /// The epoch to announce to `voter`. `None` also if a node has taken its address or its id.
     fn epoch_for(&self, voter: &KafkaVoter) -> Option<i32> {
-        let now = self.front.leadership().filter(|now| now.serves)?;
+        let now = self.local.leadership().filter(|now| now.serves)?;
         let kafka = now.view.state.kafka()?;
         let is_replaced = kafka
             .controllers()
@@ -70,7 +70,7 @@ impl<E: Env> Turn<'_, E> {
         let own = &kafka.succession;
         let is_voter = own.voters.iter().any(|it| it.id == voter.id && it.addr() == voter.addr());
         let is_due = own.turn == self.number && !own.is_muted && is_voter;
-        (is_due && !is_replaced && now.leader.as_ref() == Some(&self.front.own))
+        (is_due && !is_replaced && now.leader.as_ref() == Some(self.local.own()))
             .then_some(now.epoch)
     }
 
@@ -84,9 +84,9 @@ impl<E: Env> Turn<'_, E> {
         voter: &KafkaVoter,
         epoch: i32,
     ) -> Result<Leader, String> {
-        let own = Leader { id: int(self.front.own.id), epoch };
+        let own = Leader { id: int(self.local.own().id), epoch };
         let follows = peer.is_connected()
-            && self.front.sight.lock().signposts.get(&voter.id).is_some_and(|it| it.1 == own);
+            && self.news.lock().signposts.get(&voter.id).is_some_and(|it| it.1 == own);
         if !follows && self.look(State::phase) == Phase::Leading {
             // A controller that denies the read may still obey.
             match peer.fetch(ANONYMOUS, 0, Position::default(), 0).await {
@@ -98,29 +98,29 @@ impl<E: Env> Turn<'_, E> {
                 _ => {}
             }
         }
-        Ok(peer.begin_epoch(voter, epoch, vec![render::endpoint(&self.front.own)]).await?.0)
+        Ok(peer.begin_epoch(voter, epoch, vec![render::endpoint(self.local.own())]).await?.0)
     }
 
     /// Whether Kafka has elected `leader` since the takeover. In an earlier epoch than the present one, an
     /// unknown id is that of a removed node.
     fn is_rival(&self, leader: &Leader) -> bool {
-        let Some(now) = self.front.leadership().filter(|now| now.is_own) else { return false };
+        let Some(now) = self.local.leadership().filter(|now| now.is_own) else { return false };
         let Some(own) = now.view.state.kafka().map(|it| &it.succession) else { return false };
         let is_later = own.taken_at.is_some_and(|it| leader.epoch > it.epoch);
         let is_voter = own.voters.iter().any(|it| int(it.id) == leader.id);
         leader.id >= 0
-            && !self.front.is_node(leader.id)
+            && !self.quorum.is_node(leader.id)
             && (leader.epoch >= now.epoch || (is_later && is_voter))
     }
 
     /// Describes a second quorum that a running signpost follows, and says which side to stop.
     pub(super) fn rival(&self) -> Option<String> {
-        let running = self.front.running_signposts();
-        let answers = self.front.sight.lock().signposts.clone();
+        let running = self.checks.running_signposts();
+        let answers = self.news.lock().signposts.clone();
         let leaders = running.iter().filter_map(|id| Some(&answers.get(id)?.1));
         let Leader { id, epoch } =
             leaders.filter(|it| self.is_rival(it)).max_by_key(|it| it.epoch)?;
-        let brokers = self.front.heard_brokers();
+        let brokers = self.reach.heard_brokers();
         let advice = if brokers.is_empty() {
             "no broker uses the nodes, so stop the nodes".to_owned()
         } else {
@@ -137,8 +137,8 @@ impl<E: Env> Turn<'_, E> {
 
     /// The answer to an announcement that has the highest epoch, if that is above `epoch`.
     pub(super) fn answer_above(&self, epoch: i32) -> Option<Leader> {
-        let sight = self.front.sight.lock();
-        let later = sight.signposts.values().map(|it| &it.1).filter(|it| it.epoch > epoch);
+        let news = self.news.lock();
+        let later = news.signposts.values().map(|it| &it.1).filter(|it| it.epoch > epoch);
         later.max_by_key(|it| (it.epoch, it.id)).cloned()
     }
 
@@ -150,7 +150,7 @@ impl<E: Env> Turn<'_, E> {
         else {
             return Vec::new();
         };
-        let readers = self.front.observers.recent().into_iter();
+        let readers = self.readers.observers.recent().into_iter();
         let sealed: BTreeSet<_> =
             readers.filter(|it| it.end_offset >= long(seal.end)).map(|it| it.id).collect();
         let brokers = state
@@ -163,11 +163,11 @@ impl<E: Env> Turn<'_, E> {
         unheard.map(|it| int(it.broker_id)).collect()
     }
 
-    /// The present epoch, if a [stray](crate::kafka::strays) without heartbeats may need a
+    /// The present epoch, if a [stray](crate::kafka::readers) without heartbeats may need a
     /// later one.
     fn epoch_with_strays(&self) -> Option<i32> {
-        let (lead, now) = (self.front.leadership().filter(|it| it.is_own)?, rt::now::<E>());
-        let signposts = self.front.sight.lock().signposts.clone();
+        let (lead, now) = (self.local.leadership().filter(|it| it.is_own)?, rt::now::<E>());
+        let signposts = self.news.lock().signposts.clone();
         let running = signposts
             .into_iter()
             .filter(|(_, (at, named))| named.epoch == lead.epoch && now - *at <= 2 * INTERVAL);
@@ -175,20 +175,20 @@ impl<E: Env> Turn<'_, E> {
         // Only a signpost can tell a broker the new epoch.
         if !replicas.is_empty() {
             replicas.extend(self.unheard_brokers(&lead.view.state));
-            lead.view.state.unarrived_brokers().for_each(|id| self.front.strays.hurry(int(id)));
+            lead.view.state.unarrived_brokers().for_each(|id| self.readers.strays.hurry(int(id)));
         }
         let replica =
-            replicas.into_iter().find(|id| self.front.strays.beat(*id, lead.epoch, now))?;
+            replicas.into_iter().find(|id| self.readers.strays.beat(*id, lead.epoch, now))?;
         tracing::info!(replica, "raising the epoch for a server of Kafka that fetches nothing");
         Some(lead.epoch)
     }
 
     /// Whether no voter that lacks the end of the log has fetched in `epoch` for the time `span`.
     pub(super) fn is_stalled(&self, epoch: i32, span: Duration) -> bool {
-        let (arrived, now) = (self.front.sight.lock().arrived.clone(), rt::now::<E>());
+        let (arrived, now) = (self.news.lock().arrived.clone(), rt::now::<E>());
         let awaited =
-            self.front.old_voters().into_iter().filter(|it| arrived.get(&it.id) != Some(&epoch));
-        awaited.map(|it| self.front.strays.silence(int(it.id), epoch, now)).min() >= Some(span)
+            self.quorum.old_voters().into_iter().filter(|it| arrived.get(&it.id) != Some(&epoch));
+        awaited.map(|it| self.readers.strays.silence(int(it.id), epoch, now)).min() >= Some(span)
     }
 
     /// Raises the epoch for strays, and when a signpost has a later one. A voter of Kafka 3.9 that
@@ -200,11 +200,11 @@ impl<E: Env> Turn<'_, E> {
                 self.report(&rival);
                 continue;
             }
-            self.front.sight.lock().trouble = None;
+            self.news.lock().trouble = None;
             if let Some(epoch) = self.epoch_with_strays() {
                 self.take(Switch::Outbid(epoch)).await?;
             }
-            let epoch = self.front.leadership().filter(|now| now.is_own).map(|now| now.epoch);
+            let epoch = self.local.leadership().filter(|now| now.is_own).map(|now| now.epoch);
             if let Some(Leader { id: ..0, epoch }) =
                 epoch.and_then(|epoch| self.answer_above(epoch))
             {

@@ -10,15 +10,14 @@ use std::time::Duration;
 use yakt_cluster::env::{Env, rt};
 use yakt_metadata::{Switch, named};
 
-use super::turn::{Halt, Turn};
-use crate::leader;
-use crate::leader::CHANGE_LIMIT;
+use super::phase_driver::{Halt, PhaseDriver};
+use crate::leader::{self, CHANGE_LIMIT};
 use crate::service::preflight::ARRIVAL_LIMIT;
 
 /// Pause between two looks at the brokers, and between two checks of the handback.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-impl<E: Env> Turn<'_, E> {
+impl<E: Env> PhaseDriver<'_, E> {
     /// Returns when no broker is absent.
     pub(super) async fn await_brokers(&self) -> Result<(), Halt> {
         loop {
@@ -28,22 +27,21 @@ impl<E: Env> Turn<'_, E> {
                 return Ok(());
             }
             // A silence counts across terms, and only while some leader listens.
-            let Ok(silences) = leader::silences(self.front.service.node(), CHANGE_LIMIT).await
-            else {
+            let Ok(silences) = leader::silences(self.local.node(), CHANGE_LIMIT).await else {
                 continue;
             };
             let silence = absent.iter().filter_map(|id| silences.get(id).copied()).max();
             let absent = named("broker", absent);
-            if silence >= Some(ARRIVAL_LIMIT) && self.front.has_settled() {
-                match self.front.check_retreat().await {
+            if silence >= Some(ARRIVAL_LIMIT) && self.checks.inquiry().has_settled() {
+                match self.checks.check_retreat().await {
                     Ok(voters) => {
                         tracing::warn!("handing back, because {absent} did not arrive");
                         return self
-                            .take(Switch::Retreat { voters, node: self.front.own.node })
+                            .take(Switch::Retreat { voters, node: self.local.own().node })
                             .await;
                     }
                     Err(obstacles) => {
-                        if self.front.sight.lock().stranded.replace(obstacles.clone()).is_none() {
+                        if self.news.lock().stranded.replace(obstacles.clone()).is_none() {
                             tracing::warn!(
                                 obstacles,
                                 "cannot hand back, although {absent} did not arrive"

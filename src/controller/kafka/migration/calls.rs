@@ -1,6 +1,7 @@
 //! The requests that YAKt sends to Kafka's controllers.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -8,9 +9,9 @@ use futures_util::stream::FuturesUnordered;
 use yakt_cluster::env::{Env, rt};
 use yakt_metadata::{Host, KafkaMode, KafkaVoter, Position};
 
-use super::link::Link;
 use super::parse::Parser;
-use crate::kafka::front::Front;
+use crate::kafka::link::{Dialer, Link};
+use crate::kafka::local::LocalController;
 use crate::kafka::number::{int, long};
 use crate::kafka::protocol::election::{Begin, BeginQuorumEpochRequest, BeginTopic};
 use crate::kafka::protocol::quorum::{
@@ -35,19 +36,19 @@ pub(super) const ANONYMOUS: i32 = -1;
 
 /// One of Kafka's controllers. The connection is opened on demand, and kept after a success.
 pub(super) struct Peer<'a, E: Env> {
-    front: &'a Front<E>,
+    quorum: &'a KafkaQuorum<E>,
     pub(super) addr: String,
     link: Option<Link<E>>,
 }
 
 impl<'a, E: Env> Peer<'a, E> {
-    pub(super) const fn new(front: &'a Front<E>, addr: String) -> Self {
-        Self { front, addr, link: None }
+    pub(super) const fn new(quorum: &'a KafkaQuorum<E>, addr: String) -> Self {
+        Self { quorum, addr, link: None }
     }
 
     /// Connects ahead of the first call, which reports a failure.
     pub(super) async fn prepare(&mut self) {
-        self.link = Box::pin(self.front.connect(&self.addr)).await.ok();
+        self.link = Box::pin(self.quorum.dialer.connect(&self.addr)).await.ok();
     }
 
     pub(super) const fn is_connected(&self) -> bool {
@@ -61,7 +62,7 @@ impl<'a, E: Env> Peer<'a, E> {
     ) -> Result<R::Response, String> {
         let mut link = match self.link.take() {
             Some(link) => link,
-            None => Box::pin(self.front.connect(&self.addr)).await?,
+            None => Box::pin(self.quorum.dialer.connect(&self.addr)).await?,
         };
         let response = link.call(request, version, CALL_LIMIT).await?;
         self.link = Some(link);
@@ -102,11 +103,11 @@ impl<'a, E: Env> Peer<'a, E> {
             offset: long(from.end),
             last_epoch: from.epoch,
             max_bytes: ANSWER_BYTES,
-            directory: render::directory(&self.front.own),
+            directory: render::directory(self.quorum.local.own()),
             ..FetchPartition::default()
         };
         let request = FetchRequest {
-            cluster_id: self.front.known_cluster_id(),
+            cluster_id: self.quorum.known_cluster_id(),
             replica: ReplicaState { id: reader, epoch: -1 },
             max_wait_ms,
             max_bytes: ANSWER_BYTES,
@@ -134,11 +135,11 @@ impl<'a, E: Env> Peer<'a, E> {
         let begin = Begin {
             index: 0,
             voter_directory: voter.directory,
-            leader_id: int(self.front.own.id),
+            leader_id: int(self.quorum.local.own().id),
             leader_epoch: epoch,
         };
         let request = BeginQuorumEpochRequest {
-            cluster_id: self.front.known_cluster_id(),
+            cluster_id: self.quorum.known_cluster_id(),
             voter_id: int(voter.id),
             topics: vec![BeginTopic { name: METADATA_TOPIC.to_owned(), partitions: vec![begin] }],
             endpoints,
@@ -188,7 +189,7 @@ impl<'a, E: Env> Peer<'a, E> {
         let response = self.ask_for_quorum().await?;
         let quorum = self.only(response.topics.into_iter().flat_map(|it| it.partitions))?;
         self.check(quorum.error)?;
-        let parser = Parser::new(&self.front.options);
+        let parser = Parser::new(self.quorum.local.options());
         let voters = quorum.voters.iter().map(|voter| {
             let node = response.nodes.iter().find(|node| node.id == voter.id);
             parser.voter(voter.id, voter.directory, node.map_or(&[], |node| &node.listeners))
@@ -223,7 +224,17 @@ pub(super) struct Survey {
     pub(super) error: Option<String>,
 }
 
-impl<E: Env> Front<E> {
+/// Kafka's controllers as a whole: their addresses, and their leader.
+pub(super) struct KafkaQuorum<E: Env> {
+    local: Arc<LocalController<E>>,
+    dialer: Dialer<E>,
+}
+
+impl<E: Env> KafkaQuorum<E> {
+    pub(super) fn new(local: &Arc<LocalController<E>>) -> Self {
+        Self { local: Arc::clone(local), dialer: Dialer::new(local) }
+    }
+
     /// One call on a connection of its own.
     pub(super) async fn ask<R: Request<Response: Send> + Sync>(
         &self,
@@ -236,16 +247,16 @@ impl<E: Env> Front<E> {
 
     pub(super) fn known_cluster_id(&self) -> Option<String> {
         let stored = self
-            .service
+            .local
             .node()
             .image()
             .and_then(|it| Some(it.state.kafka()?.cluster_id_text().to_owned()));
-        stored.filter(|id| !id.is_empty()).or_else(|| self.options.chosen_cluster_id())
+        stored.filter(|id| !id.is_empty()).or_else(|| self.local.options().chosen_cluster_id())
     }
 
     /// Kafka's voters, as this node has them.
     pub(super) fn old_voters(&self) -> Vec<KafkaVoter> {
-        let view = self.service.node().image();
+        let view = self.local.node().image();
         view.and_then(|it| Some(it.state.kafka()?.succession.voters.clone())).unwrap_or_default()
     }
 
@@ -283,12 +294,12 @@ impl<E: Env> Front<E> {
     pub(super) fn is_taken(&self, addr: &str) -> bool {
         let has_address =
             |it: &KafkaMode| it.controllers().any(|it| it.host.with_port(it.port) == addr);
-        self.service.node().image().is_some_and(|it| it.state.kafka().is_some_and(has_address))
+        self.local.node().image().is_some_and(|it| it.state.kafka().is_some_and(has_address))
     }
 
     /// Whether this Kafka id is that of a node, and of no voter of Kafka.
     pub(super) fn is_node(&self, id: i32) -> bool {
-        let view = self.service.node().image();
+        let view = self.local.node().image();
         view.as_ref().and_then(|it| it.state.kafka()).is_some_and(|kafka| {
             kafka.controllers().any(|it| int(it.id) == id)
                 && kafka.succession.voters.iter().all(|it| int(it.id) != id)
@@ -298,11 +309,11 @@ impl<E: Env> Front<E> {
     /// The leader that Kafka's voters or the controllers of `--kafka-shadow` name.
     pub(super) async fn find_old_leader(&self) -> Result<Peer<'_, E>, String> {
         let mut addrs: Vec<_> = self.old_voters().iter().map(KafkaVoter::addr).collect();
-        addrs.extend_from_slice(&self.options.shadow);
+        addrs.extend_from_slice(&self.local.options().shadow);
         addrs.sort();
         addrs.dedup();
         let Survey { answers, leader, error, .. } = self.survey(addrs.clone()).await;
-        match (leader.filter(|it| it.1 != self.options.addr), error) {
+        match (leader.filter(|it| it.1 != self.local.options().addr), error) {
             (Some((_, addr)), _) => Ok(Peer::new(self, addr)),
             (None, Some(error)) if answers == 0 => Err(error),
             (None, _) => Err(format!(

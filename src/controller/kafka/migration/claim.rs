@@ -13,12 +13,12 @@ use yakt_metadata::{BrokerId, Claim, KafkaVoter, State, Switch, seal_end};
 
 use super::calls::{ANONYMOUS, Peer, Survey};
 use super::election::MARGIN_MAX;
+use super::news::seal::Reading;
 use super::parse::Parser;
 use super::pending::Pending;
+use super::phase_driver::{Halt, LOOK_INTERVAL, PhaseDriver, RETRY_PAUSE};
 use super::seal::LENGTH_MAX;
-use super::turn::{Halt, LOOK_INTERVAL, RETRY_PAUSE, Turn};
 use crate::kafka::number::long;
-use crate::kafka::sight::seal::Reading;
 
 /// After a lost election, Kafka's voters get one to two times this long for their own. They need
 /// up to 2 s to miss a leader, and up to 2 s more to stand.
@@ -63,12 +63,12 @@ enum Progress {
     Arrived,
 }
 
-impl<E: Env> Turn<'_, E> {
+impl<E: Env> PhaseDriver<'_, E> {
     /// Completes the switch in this `claim`, begins another claim, or falls back.
     pub(super) async fn pursue(&self, claim: Claim, direction: Direction) -> Result<(), Halt> {
-        let has_won = self.front.sight.lock().seals.readings(claim.epoch).is_some();
+        let has_won = self.news.lock().seals.readings(claim.epoch).is_some();
         let mut outcome = Outcome::Renew;
-        if claim.node == self.front.own.node && (has_won || direction == Direction::Handback) {
+        if claim.node == self.local.own().node && (has_won || direction == Direction::Handback) {
             let watching =
                 rt::race::<E, _, _>(self.watch(claim, direction), self.probe_all(claim, direction));
             let rt::Select2::First(end) = self.announcing(watching).await;
@@ -86,7 +86,7 @@ impl<E: Env> Turn<'_, E> {
 
     /// The machine holds back every voter without a proof.
     async fn lead(&self, claim: Claim) -> Result<(), Halt> {
-        let readings = self.front.sight.lock().seals.readings(claim.epoch).cloned();
+        let readings = self.news.lock().seals.readings(claim.epoch).cloned();
         let read = readings.into_iter().flatten().filter(|it| it.1 == Reading::Read);
         let read: Vec<BrokerId> = read.map(|it| it.0).collect();
         self.take(Switch::Prove(read)).await?;
@@ -101,38 +101,38 @@ impl<E: Env> Turn<'_, E> {
 
     /// Probes each voter once, as soon as its log ends with the seal.
     async fn probe_all(&self, claim: Claim, direction: Direction) -> Infallible {
-        let (front, end) = (self.front, seal_end(self.position()));
+        let end = seal_end(self.position());
         let probe = |voter: KafkaVoter| async move {
-            while !front.sight.lock().seals.is_at(voter.id, end) {
+            while !self.news.lock().seals.is_at(voter.id, end) {
                 rt::sleep::<E>(LOOK_INTERVAL).await;
             }
             // A restarted turn must not probe again.
-            (front.sight.lock().seals.readings(claim.epoch))
+            (self.news.lock().seals.readings(claim.epoch))
                 .filter(|all| !all.contains_key(&voter.id))?
                 .insert(voter.id, Reading::Unknown);
             let reading = self.probe(&voter, claim.epoch).await;
-            front.sight.lock().seals.readings(claim.epoch)?.insert(voter.id, reading)
+            self.news.lock().seals.readings(claim.epoch)?.insert(voter.id, reading)
         };
         if direction == Direction::Takeover {
-            join_all(front.old_voters().into_iter().map(probe)).await;
+            join_all(self.quorum.old_voters().into_iter().map(probe)).await;
         }
         std::future::pending().await
     }
 
     fn progress(&self, claim: Claim, voter: BrokerId) -> Progress {
-        let mut sight = self.front.sight.lock();
-        match sight.seals.readings(claim.epoch).and_then(|all| all.get(&voter).copied()) {
-            _ if sight.arrived.get(&voter) == Some(&claim.epoch) => Progress::Arrived,
+        let mut news = self.news.lock();
+        match news.seals.readings(claim.epoch).and_then(|all| all.get(&voter).copied()) {
+            _ if news.arrived.get(&voter) == Some(&claim.epoch) => Progress::Arrived,
             Some(Reading::Missed) => Progress::Deaf,
             Some(Reading::Unknown) => Progress::Probed,
-            _ if sight.silent.contains(&voter) => Progress::Silent,
+            _ if news.silent.contains(&voter) => Progress::Silent,
             _ => Progress::Behind,
         }
     }
 
     /// Waits until a majority has the whole log in the claimed epoch, or a later epoch is needed.
     async fn watch(&self, claim: Claim, direction: Direction) -> Outcome {
-        let (voters, begun) = (self.front.old_voters(), rt::now::<E>());
+        let (voters, begun) = (self.quorum.old_voters(), rt::now::<E>());
         let (mut decided, mut outbid, mut probed) = (None, None, None);
         loop {
             let (all, now): (Vec<_>, _) =
@@ -181,16 +181,16 @@ impl<E: Env> Turn<'_, E> {
     fn lengthen(&self, has_deaf: bool) -> bool {
         let end = self.position();
         let length = end.end.saturating_sub(self.look(State::kafka_position).end);
-        let mut sight = self.front.sight.lock();
+        let mut news = self.news.lock();
         if has_deaf && length < LENGTH_MAX {
-            sight.reach = sight.reach.max(end.end + length.min(MARGIN_MAX));
+            news.reach = news.reach.max(end.end + length.min(MARGIN_MAX));
         }
-        sight.reach >= seal_end(end) && length < LENGTH_MAX
+        news.reach >= seal_end(end) && length < LENGTH_MAX
     }
 
     /// Names each voter for which the switch waits, and its repair.
     fn diagnosis(&self, voters: &[KafkaVoter], progress: &[Progress]) -> String {
-        let own = &self.front.options.addr;
+        let own = &self.local.options().addr;
         let faults = voters.iter().zip(progress).filter_map(|(voter, progress)| {
             let fault = match progress {
                 Progress::Arrived => return None,
@@ -219,7 +219,7 @@ impl<E: Env> Turn<'_, E> {
         direction: Direction,
         mut due: Option<rt::Instant<E>>,
     ) -> Result<(), Halt> {
-        let (voters, end) = (self.front.old_voters(), self.position());
+        let (voters, end) = (self.quorum.old_voters(), self.position());
         loop {
             let survey = self.survey().await;
             if let Some((leader, epoch)) = self.later_leader(&survey, claim.epoch).await {
@@ -239,11 +239,11 @@ impl<E: Env> Turn<'_, E> {
             } else if now >= *due.get_or_insert(if is_led { now + ELECTION_PAUSE } else { now }) {
                 match (self.win(self.peers(&voters), epoch, end).await, direction) {
                     (Ok(granting), Direction::Takeover) => {
-                        let nothing = Pending::new(Parser::new(&self.front.options), end);
+                        let nothing = Pending::new(Parser::new(self.local.options()), end);
                         return self.seal(nothing, epoch, &granting).await;
                     }
                     (Ok(_), Direction::Handback) => {
-                        return self.take(Switch::Reclaim(Claim { epoch, node: self.front.own.node })).await;
+                        return self.take(Switch::Reclaim(Claim { epoch, node: self.local.own().node })).await;
                     }
                     (Err(lost), _) => self.report(&format!(
                         "{lost}; all of them should run, and reach the nodes and each other. If this \
@@ -273,13 +273,13 @@ impl<E: Env> Turn<'_, E> {
         let setback = format!(
             "Kafka's controllers elected a leader before they had the seal; check that they can \
              connect to {}",
-            self.front.options.addr
+            self.local.options().addr
         );
         self.take(Switch::Release { setback: Some(setback) }).await
     }
 
     pub(super) async fn survey(&self) -> Survey {
-        self.front.survey(self.front.old_voters().iter().map(KafkaVoter::addr).collect()).await
+        self.quorum.survey(self.quorum.old_voters().iter().map(KafkaVoter::addr).collect()).await
     }
 
     /// A leader of Kafka that has committed in an epoch after `epoch`, and its own epoch. It has no high
@@ -290,7 +290,7 @@ impl<E: Env> Turn<'_, E> {
         epoch: i32,
     ) -> Option<(Peer<'_, E>, i32)> {
         let (_, addr) = survey.leader.as_ref().filter(|it| it.0.epoch > epoch)?;
-        let mut leader = Peer::new(self.front, addr.clone());
+        let mut leader = Peer::new(self.quorum, addr.clone());
         let (quorum, _) = leader.describe().await.ok()?;
         (quorum.leader_epoch > epoch && quorum.high_watermark >= 0)
             .then_some((leader, quorum.leader_epoch))

@@ -10,17 +10,17 @@ use yakt_cluster::env::{Env, rt};
 use yakt_metadata::{BrokerId, Claim, KafkaVoter, Position, State, Switch};
 
 use super::calls::{CALL_LIMIT, Peer};
+use super::news::seal::ClaimProbes;
 use super::pending::Pending;
+use super::phase_driver::{Halt, Packer, PhaseDriver};
 use super::seal_records;
 use super::shadow::{Fetched, Follower};
-use super::turn::{Halt, Packer, Turn};
 use crate::kafka::number::{int, long};
 use crate::kafka::protocol::METADATA_TOPIC;
 use crate::kafka::protocol::batch::EncodedRecord;
 use crate::kafka::protocol::election::{Candidacy, VoteRequest, VoteTopic};
 use crate::kafka::protocol::records::{LeaderChangeRecord, LogRecord, VoterKey};
 use crate::kafka::render;
-use crate::kafka::sight::seal::ClaimProbes;
 
 /// A takeover gives up if it has won no election in this time.
 const STANDING_LIMIT: Duration = Duration::from_secs(30);
@@ -48,7 +48,7 @@ const CHANGING: &str = "Kafka is changing its voters";
 
 type Voter<'a, E> = (KafkaVoter, Peer<'a, E>);
 
-impl<E: Env> Turn<'_, E> {
+impl<E: Env> PhaseDriver<'_, E> {
     /// Stores the first seal, or gives up. No voter has a seal before that, so a timer may decide.
     pub(super) async fn stand(&self) -> Result<(), Halt> {
         let mut reason = "the shadow did not catch up".to_owned();
@@ -79,11 +79,11 @@ impl<E: Env> Turn<'_, E> {
     async fn attempt(&self) -> Result<(), Halt> {
         let mut follower = Follower::meet(self).await?;
         // The logs move on during a handshake, so all connections are opened first.
-        let voters = self.front.old_voters();
+        let voters = self.quorum.old_voters();
         let mut peers = self.peers(&voters);
         rt::timeout::<E, _>(CALL_LIMIT, join_all(peers.iter_mut().map(|it| it.1.prepare()))).await;
         while !follower.advance(1).await? {}
-        if voters != self.front.old_voters() {
+        if voters != self.quorum.old_voters() {
             return Err(CHANGING.to_owned().into());
         }
         let (leader, epoch) = (follower.leader.0, follower.leader.1.saturating_add(1));
@@ -119,13 +119,13 @@ impl<E: Env> Turn<'_, E> {
                 break;
             }
         }
-        let mut sight = self.front.sight.lock();
-        sight.reach = sight.reach.max(follower.pending.end().end);
+        let mut news = self.news.lock();
+        news.reach = news.reach.max(follower.pending.end().end);
         Ok(check_voters_stay(&follower.pending)?)
     }
 
     pub(super) fn peers(&self, voters: &[KafkaVoter]) -> Vec<Voter<'_, E>> {
-        voters.iter().map(|it| (it.clone(), Peer::new(self.front, it.addr()))).collect()
+        voters.iter().map(|it| (it.clone(), Peer::new(self.quorum, it.addr()))).collect()
     }
 
     /// The voters of a majority that elects this node in `epoch`, for a log that ends at `end`.
@@ -175,20 +175,20 @@ impl<E: Env> Turn<'_, E> {
         epoch: i32,
         end: Position,
     ) -> Result<Option<BrokerId>, String> {
-        let own = &self.front.own;
+        let own = self.local.own();
         let candidacy = Candidacy {
             index: 0,
             epoch,
             id: int(own.id),
             // Two shadows of one quorum may have the same ids, and must not share their votes.
-            directory: self.front.service.node().status().cluster_id.unwrap_or_default(),
+            directory: self.local.node().status().cluster_id.unwrap_or_default(),
             voter_directory: voter.directory,
             last_epoch: end.epoch,
             end_offset: long(end.end),
             is_pre_vote: false,
         };
         let request = VoteRequest {
-            cluster_id: self.front.known_cluster_id(),
+            cluster_id: self.quorum.known_cluster_id(),
             voter_id: int(voter.id),
             topics: vec![VoteTopic {
                 name: METADATA_TOPIC.to_owned(),
@@ -212,30 +212,29 @@ impl<E: Env> Turn<'_, E> {
         let key = |id: BrokerId| VoterKey { id: int(id) };
         let change = LeaderChangeRecord {
             version: 0,
-            leader: int(self.front.own.id),
-            voters: self.front.old_voters().iter().map(|it| key(it.id)).collect(),
+            leader: int(self.local.own().id),
+            voters: self.quorum.old_voters().iter().map(|it| key(it.id)).collect(),
             granting: granting.iter().copied().map(key).collect(),
         };
         let (first, filler) = (
             EncodedRecord::of(&LogRecord::LeaderChange(change)),
-            seal_records::filler(self.front.own.id),
+            seal_records::filler(self.local.own().id),
         );
-        let (view, start) = (self.front.service.node().image(), pending.end().end);
+        let (view, start) = (self.local.node().image(), pending.end().end);
         let own = view.as_ref().and_then(|it| it.state.kafka()).map(|it| &it.succession);
         let is_first = own.is_none_or(|it| it.tail.is_none());
         let margin = view.as_ref().filter(|_| is_first).map_or(0, |it| margin(&it.state));
-        let reach =
-            (self.front.sight.lock().reach.max(start) + margin).max(own.map_or(0, |it| it.reach));
+        let reach = (self.news.lock().reach.max(start) + margin).max(own.map_or(0, |it| it.reach));
         let mut seal = vec![first];
         seal.extend((start..reach.min(start + SEAL_RECORDS_MAX)).map(|_| filler.clone()));
         seal.extend(
             view.iter().flat_map(|it| render::dynamic_quorum(&seal_records::voters(&it.state))),
         );
         drop(view);
-        let (from, claim) = (pending.start(), Claim { epoch, node: self.front.own.node });
+        let (from, claim) = (pending.start(), Claim { epoch, node: self.local.own().node });
         let packer = Packer::new::<E>().with(pending.sealed(epoch, [seal, vec![filler]]))?;
         {
-            let seals = &mut self.front.sight.lock().seals;
+            let seals = &mut self.news.lock().seals;
             if seals.readings(epoch).is_none() {
                 seals.claim = Some(ClaimProbes { epoch, readings: BTreeMap::new() });
             }

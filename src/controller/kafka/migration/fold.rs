@@ -11,7 +11,7 @@ use super::parse::Parser;
 use super::pending::{Pending, SnapshotReader};
 use super::salvage::Salvage;
 use super::wide::WidePartitions;
-use crate::kafka::KafkaOptions;
+use crate::kafka::options::KafkaOptions;
 use crate::kafka::protocol::batch::RawBatch;
 
 /// A shadow for which every batch counts as committed. It must be dropped after an error.

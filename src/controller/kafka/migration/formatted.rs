@@ -14,9 +14,9 @@ use yakt_cluster::env::Env;
 use yakt_metadata::{BrokerId, KafkaVoter, State, Switch};
 
 use super::calls::Peer;
-use super::turn::Turn;
+use super::phase_driver::PhaseDriver;
 
-impl<E: Env> Turn<'_, E> {
+impl<E: Env> PhaseDriver<'_, E> {
     /// Notes the voters of another quorum, if `id` leads one. The caller then deposes it.
     pub(super) async fn examine_leader(
         &self,
@@ -45,8 +45,8 @@ impl<E: Env> Turn<'_, E> {
 
     /// Stores the directories in which signposts have begun with an empty log.
     pub(super) async fn store_new_directories(&self) {
-        let emptied = std::mem::take(&mut self.front.sight.lock().seals.emptied);
-        let renewed = self.front.old_voters().into_iter().filter_map(|voter| {
+        let emptied = std::mem::take(&mut self.news.lock().seals.emptied);
+        let renewed = self.quorum.old_voters().into_iter().filter_map(|voter| {
             let directory = *emptied.get(&voter.id)?;
             (!voter.directory.is_nil() && voter.directory != directory)
                 .then_some(KafkaVoter { directory, ..voter })
@@ -59,8 +59,8 @@ impl<E: Env> Turn<'_, E> {
 
     /// Version 4 refuses this step. A handback then judges by the earlier directories.
     async fn store_directories(&self, voters: Vec<KafkaVoter>) {
-        let cluster_id = self.front.known_cluster_id().unwrap_or_default();
-        let leader = (self.front.own.id, self.front.leadership().map_or(0, |now| now.epoch));
+        let cluster_id = self.quorum.known_cluster_id().unwrap_or_default();
+        let leader = (self.local.own().id, self.local.leadership().map_or(0, |now| now.epoch));
         if let Err(halt) = self.take(Switch::Meet { cluster_id, voters, leader }).await {
             tracing::warn!(%halt, "cannot store the directories of signposts");
         }

@@ -5,21 +5,21 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `drive`, `turn` | the leader's work in each phase; its way into the log |
+//! | `drive`, `phase_driver` | the leader's work in each phase; its way into the log |
 //! | `shadow`, `election`, `announce` | follows Kafka's leader; wins the votes; calls the voters |
 //! | `claim` | brings a seal, or the voters of a handback, to a majority |
 //! | `seal_records`, `seal` | the records of a seal; the proof that each voter has read them |
 //! | `arrivals` | waits for the brokers after a takeover, or hands back |
 //! | `formatted` | notes which signposts have a log of another quorum |
-//! | `serve` | answers readers whose logs Kafka has written |
-//! | `checks` | the obstacles to each step of the operator |
+//! | `gate` | answers readers whose logs Kafka has written |
+//! | `checks`, `inquiry` | the obstacles to each step of the operator; the settings of Kafka's processes |
+//! | `news` | the leader's memory of Kafka's controllers |
 //! | `folder`, `fold` | import and export; a state from files |
 //! | `salvage`, `wide` | the records in those files that exceed YAKt's limits |
 //! | `pending`, `parse` | Kafka's batches, transactions and records |
-//! | `calls`, `link` | the requests to Kafka's controllers; their connection |
+//! | `calls` | the requests to Kafka's controllers |
 
 pub mod folder;
-pub(super) mod link;
 
 mod announce;
 mod arrivals;
@@ -30,17 +30,20 @@ mod drive;
 mod election;
 mod fold;
 mod formatted;
+mod gate;
+mod inquiry;
+mod news;
 mod parse;
 mod pending;
+mod phase_driver;
 mod salvage;
 mod seal;
 mod seal_records;
-mod serve;
 mod shadow;
 #[cfg(test)]
 mod tests;
-mod turn;
 mod wide;
 
-pub(super) use self::seal::high_watermark;
-pub(super) use self::serve::{Fit, fit, is_rescued, tail_of};
+pub(super) use self::drive::Migration;
+pub(super) use self::gate::{Fit, ReaderGate, fit, high_watermark, is_rescued, tail_of};
+pub(super) use self::news::seal::Stop;

@@ -13,14 +13,14 @@ use yakt_metadata::{
     ScramMechanism, SecurityRecord, SessionTimeout, TopicRecord, Uuid, is_secret,
 };
 
-use crate::kafka::KafkaOptions;
-use crate::kafka::brokers::{feature, listener};
 use crate::kafka::fault::Fault;
 use crate::kafka::number::checked;
+use crate::kafka::options::KafkaOptions;
 use crate::kafka::protocol::quorum::Endpoint;
 use crate::kafka::protocol::records::{self, LogRecord, SAME_LEADER};
 use crate::kafka::protocol::resource;
 use crate::kafka::protocol::security::acl;
+use crate::kafka::registration::{feature, listener};
 
 type Parsed<T> = Result<T, String>;
 

@@ -11,12 +11,12 @@ use yakt_metadata::FeatureName;
 use yakt_metadata::limits::{FEATURES_MAX, LISTENERS_MAX, LOG_DIRS_MAX, RACK_ID_CHARS_MAX};
 
 use super::parse::{Parser, config};
-use crate::kafka::brokers::{feature, listener};
 use crate::kafka::protocol::brokers::BrokerListener;
 use crate::kafka::protocol::records::{
     ConfigRecord, LogRecord, NoOpRecord, RegisterBrokerRecord, RemoveScramRecord,
 };
 use crate::kafka::protocol::resource;
+use crate::kafka::registration::{feature, listener};
 
 const OMITTED: LogRecord = LogRecord::NoOp(NoOpRecord {});
 

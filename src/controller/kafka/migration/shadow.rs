@@ -10,7 +10,7 @@ use yakt_metadata::{BrokerId, Position, Switch};
 use super::calls::{ANONYMOUS, Peer};
 use super::parse::Parser;
 use super::pending::{Pending, SnapshotReader};
-use super::turn::{Halt, Packer, Turn};
+use super::phase_driver::{Halt, Packer, PhaseDriver};
 use crate::kafka::number::{checked, int, long};
 use crate::kafka::protocol::METADATA_TOPIC;
 use crate::kafka::protocol::quorum::{
@@ -37,7 +37,7 @@ const DETOUR_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A connection to Kafka's leader of one epoch. It must be dropped after an error.
 pub(super) struct Follower<'a, E: Env> {
-    turn: &'a Turn<'a, E>,
+    driver: &'a PhaseDriver<'a, E>,
     peer: Peer<'a, E>,
     /// The id in the fetches.
     reader: i32,
@@ -65,16 +65,15 @@ fn offered(answer: &FetchedPartition) -> Option<Position> {
 
 impl<'a, E: Env> Follower<'a, E> {
     /// Finds the leader, and stores it, so that every node can name it to brokers.
-    pub(super) async fn meet(turn: &'a Turn<'a, E>) -> Result<Self, Halt> {
-        let front = turn.front;
-        let mut peer = front.find_old_leader().await?;
+    pub(super) async fn meet(driver: &'a PhaseDriver<'a, E>) -> Result<Self, Halt> {
+        let mut peer = driver.quorum.find_old_leader().await?;
         let (quorum, voters) = peer.describe().await?;
-        let cluster_id = match front.known_cluster_id() {
+        let cluster_id = match driver.quorum.known_cluster_id() {
             Some(id) => id,
             None => peer.cluster_id().await?,
         };
         let leader = (peer.only(checked(quorum.leader_id).into_iter())?, quorum.leader_epoch);
-        if leader.1 < turn.position().epoch {
+        if leader.1 < driver.position().epoch {
             return Err(format!(
                 "{} leads in epoch {}, but the shadow has later records",
                 peer.addr, leader.1
@@ -82,19 +81,19 @@ impl<'a, E: Env> Follower<'a, E> {
             .into());
         }
         // A static quorum would count a fetch under a voter's id as that voter's copy.
-        let is_taken = voters.iter().any(|voter| voter.id == front.own.id);
-        let reader = if is_taken { ANONYMOUS } else { int(front.own.id) };
-        let is_known = front.service.node().image().is_some_and(|view| {
+        let is_taken = voters.iter().any(|voter| voter.id == driver.local.own().id);
+        let reader = if is_taken { ANONYMOUS } else { int(driver.local.own().id) };
+        let is_known = driver.local.node().image().is_some_and(|view| {
             let own = view.state.kafka().map(|kafka| &kafka.succession);
             own.is_some_and(|it| {
                 it.leader == Some(leader) && (it.is_dynamic || it.voters == voters)
             })
         });
         if !is_known {
-            turn.take(Switch::Meet { cluster_id, voters, leader }).await?;
+            driver.take(Switch::Meet { cluster_id, voters, leader }).await?;
         }
-        let pending = Pending::new(Parser::new(&front.options), turn.position());
-        Ok(Self { turn, peer, reader, leader, pending, high_watermark: None })
+        let pending = Pending::new(Parser::new(driver.local.options()), driver.position());
+        Ok(Self { driver, peer, reader, leader, pending, high_watermark: None })
     }
 
     /// Copies the log for as long as this controller leads.
@@ -119,7 +118,7 @@ impl<'a, E: Env> Follower<'a, E> {
             let packer = Packer::new::<E>();
             let packer =
                 aside(records.len() > BRIEF_RECORDS, async { packer.with(records) }).await?;
-            self.turn
+            self.driver
                 .deliver(packer, |parcel| Switch::Inherit { from, snapshot: None, parcel })
                 .await?;
         }
@@ -127,8 +126,8 @@ impl<'a, E: Env> Follower<'a, E> {
             self.load(end).await?;
         }
         let is_current = self.high_watermark.is_some_and(|it| it <= self.pending.end().end);
-        let mut sight = self.turn.front.sight.lock();
-        (sight.trouble, sight.caught_up) = (None, is_current.then_some(asked).or(sight.caught_up));
+        let mut news = self.driver.news.lock();
+        (news.trouble, news.caught_up) = (None, is_current.then_some(asked).or(news.caught_up));
         Ok(is_current)
     }
 
@@ -164,25 +163,26 @@ impl<'a, E: Env> Follower<'a, E> {
         self.peer.check(answer.error)?;
         self.high_watermark = answer.high_watermark.try_into().ok();
         if self.high_watermark.is_some() {
-            self.turn.front.sight.lock().high_watermark = self.high_watermark;
+            self.driver.news.lock().high_watermark = self.high_watermark;
         }
         Ok(answer)
     }
 
     fn begin_again(&mut self) {
-        self.pending = Pending::new(Parser::new(&self.turn.front.options), self.turn.position());
+        self.pending =
+            Pending::new(Parser::new(self.driver.local.options()), self.driver.position());
     }
 
     /// Replaces the state by a snapshot, in one step.
     async fn load(&mut self, end: Position) -> Result<(), Halt> {
-        let mut reader = SnapshotReader::new(Parser::new(&self.turn.front.options));
-        let (mut packer, from) = (Packer::new::<E>(), self.turn.position());
+        let mut reader = SnapshotReader::new(Parser::new(self.driver.local.options()));
+        let (mut packer, from) = (Packer::new::<E>(), self.driver.position());
         let snapshot = SnapshotId { end_offset: long(end.end), epoch: end.epoch };
         let mut asked =
             SnapshotPartition { leader_epoch: self.leader.1, snapshot, ..Default::default() };
         loop {
             let request = FetchSnapshotRequest {
-                cluster_id: self.turn.front.known_cluster_id(),
+                cluster_id: self.driver.quorum.known_cluster_id(),
                 replica_id: self.reader,
                 max_bytes: CHUNK_BYTES,
                 topics: vec![SnapshotTopic {
@@ -198,13 +198,13 @@ impl<'a, E: Env> Follower<'a, E> {
             asked.position += long(length as u64);
             let reading = async { reader.feed(chunk.bytes, |record| packer.push(record)) };
             aside(length > BRIEF_BYTES, reading).await.map_err(Halt::Unfit)?;
-            self.turn.send(&mut packer).await?;
+            self.driver.send(&mut packer).await?;
             if length == 0 || asked.position >= chunk.size {
                 break;
             }
         }
         reader.finish().map_err(Halt::Unfit)?;
-        self.turn
+        self.driver
             .deliver(packer, |parcel| Switch::Inherit { from, snapshot: Some(end), parcel })
             .await?;
         tracing::info!(offset = end.end, "loaded a snapshot of Kafka's metadata");
@@ -214,9 +214,9 @@ impl<'a, E: Env> Follower<'a, E> {
 
     /// Waits for a later snapshot that YAKt can hold. A reader at offset 0 is offered the newest.
     async fn detour(&mut self, mut unfit: Halt) -> Result<(), Halt> {
-        let mut tried = self.turn.position();
+        let mut tried = self.driver.position();
         loop {
-            self.turn.report(&format!(
+            self.driver.report(&format!(
                 "{unfit}. Upgrade YAKt, or remove this from Kafka; the shadow then continues at \
                  Kafka's next snapshot"
             ));

@@ -75,83 +75,83 @@ pub trait Request: Field {
 }
 
 /// Calls the macro `$then` with every request: its module and type, its response, its key, its
-/// versions, its first flexible version, the method that answers it, and the five columns of its
-/// [`Handling`](super::handling::Handling).
+/// versions, its first flexible version, the method of the server's part that answers it, and the
+/// five columns of its `Handling`.
 macro_rules! with_apis {
     ($then:ident) => {
         $then! {
             quorum::FetchRequest => FetchResponse,
-                1, 17..=18, 12, fetch, Direct, Principal, Unaudited, Kept, Bounded;
+                1, 17..=18, 12, log.fetch, Direct, Principal, Unaudited, Kept, Bounded;
             security::SaslHandshakeRequest => SaslHandshakeResponse,
-                17, 0..=1, 99, begin_sasl, Direct, Anyone, Unaudited, Kept, Bounded;
+                17, 0..=1, 99, sasl.begin_sasl, Direct, Anyone, Unaudited, Kept, Bounded;
             quorum::ApiVersionsRequest => ApiVersionsResponse,
-                18, 0..=4, 3, api_versions, Direct, Anyone, Unaudited, Kept, Bounded;
+                18, 0..=4, 3, log.api_versions, Direct, Anyone, Unaudited, Kept, Bounded;
             admin::CreateTopicsRequest => CreateTopicsResponse,
-                19, 2..=7, 5, create_topics, Forwarded, Principal, Audited, Kept, Bounded;
+                19, 2..=7, 5, admin.create_topics, Forwarded, Principal, Audited, Kept, Bounded;
             admin::DeleteTopicsRequest => DeleteTopicsResponse,
-                20, 1..=6, 4, delete_topics, Forwarded, Principal, Audited, Kept, Bounded;
+                20, 1..=6, 4, admin.delete_topics, Forwarded, Principal, Audited, Kept, Bounded;
             security::DescribeAclsRequest => DescribeAclsResponse,
-                29, 1..=3, 2, describe_acls, Direct, Principal, Unaudited, Kept, Searching;
+                29, 1..=3, 2, admin.describe_acls, Direct, Principal, Unaudited, Kept, Searching;
             security::CreateAclsRequest => CreateAclsResponse,
-                30, 1..=3, 2, create_acls, Forwarded, Principal, Audited, Changed, Bounded;
+                30, 1..=3, 2, admin.create_acls, Forwarded, Principal, Audited, Changed, Bounded;
             security::DeleteAclsRequest => DeleteAclsResponse,
-                31, 1..=3, 2, delete_acls, Forwarded, Principal, Audited, Changed, Searching;
+                31, 1..=3, 2, admin.delete_acls, Forwarded, Principal, Audited, Changed, Searching;
             admin::DescribeConfigsRequest => DescribeConfigsResponse,
-                32, 1..=4, 4, describe_configs, Direct, Principal, Unaudited, Kept, Searching;
+                32, 1..=4, 4, admin.describe_configs, Direct, Principal, Unaudited, Kept, Searching;
             admin::AlterConfigsRequest => AlterConfigsResponse,
-                33, 0..=2, 2, replace_configs, Forwarded, Principal, Audited, Kept, Bounded;
+                33, 0..=2, 2, admin.replace_configs, Forwarded, Principal, Audited, Kept, Bounded;
             security::SaslAuthenticateRequest => SaslAuthenticateResponse,
-                36, 0..=2, 2, sign_in, Direct, Anyone, Unaudited, Kept, Bounded;
+                36, 0..=2, 2, sasl.sign_in, Direct, Anyone, Unaudited, Kept, Bounded;
             admin::CreatePartitionsRequest => CreatePartitionsResponse,
-                37, 0..=3, 2, grow_topics, Forwarded, Principal, Audited, Kept, Bounded;
+                37, 0..=3, 2, admin.grow_topics, Forwarded, Principal, Audited, Kept, Bounded;
             tokens::CreateDelegationTokenRequest => CreateDelegationTokenResponse,
-                38, 1..=3, 2, create_token, Forwarded, Principal, Audited, Kept, Bounded;
+                38, 1..=3, 2, admin.create_token, Forwarded, Principal, Audited, Kept, Bounded;
             tokens::RenewDelegationTokenRequest => TokenExpiryResponse,
-                39, 1..=2, 2, renew_token, Forwarded, Principal, Audited, Kept, Searching;
+                39, 1..=2, 2, admin.renew_token, Forwarded, Principal, Audited, Kept, Searching;
             tokens::ExpireDelegationTokenRequest => TokenExpiryResponse,
-                40, 1..=2, 2, expire_token, Forwarded, Principal, Audited, Kept, Searching;
+                40, 1..=2, 2, admin.expire_token, Forwarded, Principal, Audited, Kept, Searching;
             admin::ElectLeadersRequest => ElectLeadersResponse,
-                43, 0..=2, 2, elect_leaders, Forwarded, Principal, Audited, Kept, Searching;
+                43, 0..=2, 2, admin.elect_leaders, Forwarded, Principal, Audited, Kept, Searching;
             admin::IncrementalAlterConfigsRequest => AlterConfigsResponse,
-                44, 0..=1, 1, edit_configs, Forwarded, Principal, Audited, Kept, Bounded;
+                44, 0..=1, 1, admin.edit_configs, Forwarded, Principal, Audited, Kept, Bounded;
             admin::AlterPartitionReassignmentsRequest => AlterPartitionReassignmentsResponse,
-                45, 0..=1, 0, move_partitions, Forwarded, Principal, Audited, Kept, Bounded;
+                45, 0..=1, 0, admin.move_partitions, Forwarded, Principal, Audited, Kept, Bounded;
             admin::ListPartitionReassignmentsRequest => ListPartitionReassignmentsResponse,
-                46, 0..=0, 0, list_moves, Forwarded, Principal, Unaudited, Kept, Searching;
+                46, 0..=0, 0, admin.list_moves, Forwarded, Principal, Unaudited, Kept, Searching;
             security::AlterClientQuotasRequest => AlterClientQuotasResponse,
-                49, 0..=1, 1, alter_quotas, Forwarded, Principal, Audited, Kept, Bounded;
+                49, 0..=1, 1, admin.alter_quotas, Forwarded, Principal, Audited, Kept, Bounded;
             security::AlterUserScramCredentialsRequest => AlterUserScramCredentialsResponse,
-                51, 0..=0, 0, alter_scram, Forwarded, Principal, Audited, Changed, Bounded;
+                51, 0..=0, 0, admin.alter_scram, Forwarded, Principal, Audited, Changed, Bounded;
             quorum::DescribeQuorumRequest => DescribeQuorumResponse,
-                55, 0..=2, 0, describe_quorum, Forwarded, Principal, Unaudited, Kept, Bounded;
+                55, 0..=2, 0, log.describe_quorum, Forwarded, Principal, Unaudited, Kept, Bounded;
             brokers::AlterPartitionRequest => AlterPartitionResponse,
-                56, 2..=3, 0, alter_isrs, Direct, Principal, Unaudited, Kept, Bounded;
+                56, 2..=3, 0, brokers.alter_isrs, Direct, Principal, Unaudited, Kept, Bounded;
             admin::UpdateFeaturesRequest => UpdateFeaturesResponse,
-                57, 0..=2, 0, update_features, Forwarded, Principal, Audited, Kept, Bounded;
+                57, 0..=2, 0, admin.update_features, Forwarded, Principal, Audited, Kept, Bounded;
             quorum::EnvelopeRequest => EnvelopeResponse,
                 58, 0..=0, 0, open_envelope, Direct, Principal, Unaudited, Kept, Bounded;
             quorum::FetchSnapshotRequest => FetchSnapshotResponse,
-                59, 0..=1, 0, fetch_snapshot, Direct, Principal, Unaudited, Kept, Bounded;
+                59, 0..=1, 0, log.fetch_snapshot, Direct, Principal, Unaudited, Kept, Bounded;
             quorum::DescribeClusterRequest => DescribeClusterResponse,
-                60, 0..=2, 0, describe_cluster, Direct, Principal, Unaudited, Kept, Bounded;
+                60, 0..=2, 0, log.describe_cluster, Direct, Principal, Unaudited, Kept, Bounded;
             brokers::BrokerRegistrationRequest => BrokerRegistrationResponse,
-                62, 0..=4, 0, register, Direct, Principal, Unaudited, Kept, Bounded;
+                62, 0..=4, 0, brokers.register, Direct, Principal, Unaudited, Kept, Bounded;
             brokers::BrokerHeartbeatRequest => BrokerHeartbeatResponse,
-                63, 0..=2, 0, heartbeat, Direct, Principal, Unaudited, Kept, Bounded;
+                63, 0..=2, 0, brokers.heartbeat, Direct, Principal, Unaudited, Kept, Bounded;
             admin::UnregisterBrokerRequest => UnregisterBrokerResponse,
-                64, 0..=0, 0, unregister, Forwarded, Principal, Audited, Kept, Bounded;
+                64, 0..=0, 0, brokers.unregister, Forwarded, Principal, Audited, Kept, Bounded;
             brokers::AllocateProducerIdsRequest => AllocateProducerIdsResponse,
-                67, 0..=0, 0, allocate_producer_ids, Forwarded, Principal, Unaudited, Kept, Bounded;
+                67, 0..=0, 0, brokers.allocate_producer_ids, Forwarded, Principal, Unaudited, Kept, Bounded;
             controllers::ControllerRegistrationRequest => ControllerResponse,
-                70, 0..=0, 0, register_controller, Direct, Principal, Unaudited, Kept, Bounded;
+                70, 0..=0, 0, brokers.register_controller, Direct, Principal, Unaudited, Kept, Bounded;
             brokers::AssignReplicasToDirsRequest => AssignReplicasToDirsResponse,
-                73, 0..=0, 0, assign_directories, Direct, Principal, Unaudited, Kept, Bounded;
+                73, 0..=0, 0, brokers.assign_directories, Direct, Principal, Unaudited, Kept, Bounded;
             controllers::AddRaftVoterRequest => ControllerResponse,
-                80, 0..=1, 0, add_voter, Forwarded, Principal, Unaudited, Kept, Bounded;
+                80, 0..=1, 0, brokers.add_voter, Forwarded, Principal, Unaudited, Kept, Bounded;
             controllers::RemoveRaftVoterRequest => ControllerResponse,
-                81, 0..=0, 0, remove_voter, Forwarded, Principal, Unaudited, Kept, Bounded;
+                81, 0..=0, 0, brokers.remove_voter, Forwarded, Principal, Unaudited, Kept, Bounded;
             controllers::UnregisterControllerRequest => ControllerResponse,
-                94, 0..=0, 0, unregister_controller, Forwarded, Principal, Audited, Kept, Bounded;
+                94, 0..=0, 0, brokers.unregister_controller, Forwarded, Principal, Audited, Kept, Bounded;
         }
     };
 }
@@ -160,7 +160,7 @@ pub(super) use with_apis;
 
 macro_rules! apis {
     ($($module:ident::$request:ident => $response:ident, $key:literal, $versions:expr,
-       $flexible:literal, $method:ident $(, $handling:ident)+;)*) => {
+       $flexible:literal, $($handler:ident).+ $(, $handling:ident)+;)*) => {
         $(impl Request for $module::$request {
             const API: Api = Api {
                 key: $key,

@@ -14,10 +14,11 @@ use yakt_cluster::env::{Env, rt};
 use yakt_cluster::node::NodeId;
 use yakt_metadata::{KafkaMode, named};
 
+use super::Reachability;
+use super::observations::{Attempt, Failures, News};
 use crate::kafka::archive::NEWS_REQUEST;
-use crate::kafka::front::Front;
 use crate::kafka::protocol::quorum::ApiVersionsRequest;
-use crate::kafka::sight::reach::{Attempt, Failures, News};
+use crate::service::Node;
 
 /// Longest wait for a node. The checks of a takeover wait for it too.
 const ATTEMPT_LIMIT: Duration = Duration::from_millis(1_500);
@@ -36,23 +37,24 @@ fn is_local(addr: &str) -> bool {
         || addr.parse::<SocketAddr>().is_ok_and(|it| it.ip().to_canonical().is_loopback())
 }
 
-impl<E: Env> Front<E> {
-    /// The request that only `node` of this cluster answers with `is_addressee`.
-    pub(in crate::kafka) fn greeting(&self, node: NodeId) -> ApiVersionsRequest {
-        let cluster = self.service.node().status().cluster_id.unwrap_or_default().simple();
-        ApiVersionsRequest {
-            software_name: "yakt".to_owned(),
-            software_version: format!("{cluster}.{node}"),
-        }
+/// The request that only `node` of this cluster answers with `is_addressee`.
+pub(in crate::kafka) fn greeting<E: Env>(local: &Node<E>, node: NodeId) -> ApiVersionsRequest {
+    let cluster = local.status().cluster_id.unwrap_or_default().simple();
+    ApiVersionsRequest {
+        software_name: "yakt".to_owned(),
+        software_version: format!("{cluster}.{node}"),
     }
+}
 
+impl<E: Env> Reachability<E> {
     /// Returns the longest pause before the next attempt, or the reason of a failure.
     async fn greet(&self, node: NodeId, addr: &str) -> Result<Duration, String> {
-        let protocol = self.calling_protocol();
+        let protocol = self.dialer.calling_protocol();
         let calling = async {
-            let transport = self.calling_transport(protocol).await.map_err(|it| it.to_string())?;
-            let mut link = self.connect_with(addr, &transport, None).await?;
-            link.call(&self.greeting(node), 3, ATTEMPT_LIMIT).await
+            let transport =
+                self.dialer.calling_transport(protocol).await.map_err(|it| it.to_string())?;
+            let mut link = self.dialer.connect_with(addr, &transport, None).await?;
+            link.call(&greeting(self.local.node(), node), 3, ATTEMPT_LIMIT).await
         };
         match calling.await {
             Ok(answer) if answer.is_addressee => Ok(SUCCESS_PAUSE),
@@ -61,7 +63,7 @@ impl<E: Env> Front<E> {
             Err(_)
                 if protocol.has_tls()
                     && !self.leads_home(node, addr)
-                    && rt::dial(self.service.node().env(), addr).await.is_ok() =>
+                    && rt::dial(self.local.node().env(), addr).await.is_ok() =>
             {
                 Ok(REFUSAL_PAUSE)
             }
@@ -71,7 +73,7 @@ impl<E: Env> Front<E> {
 
     /// Whether `addr` leads to this machine, although `node` runs on another one.
     fn leads_home(&self, node: NodeId, addr: &str) -> bool {
-        let members = self.service.node().status().nodes;
+        let members = self.local.node().status().nodes;
         is_local(addr) && members.iter().any(|it| it.id == node && !is_local(&it.raft))
     }
 
@@ -93,7 +95,7 @@ impl<E: Env> Front<E> {
 
     /// The nodes that this one tries.
     pub(super) fn targets(&self) -> Vec<(NodeId, String)> {
-        let node = self.service.node();
+        let node = self.local.node();
         let Some(view) = node.image() else {
             return Vec::new();
         };
@@ -104,7 +106,7 @@ impl<E: Env> Front<E> {
     }
 
     async fn collect_news(&self) {
-        let node = self.service.node();
+        let node = self.local.node();
         if node.leading_term().is_none() {
             return;
         }
@@ -121,7 +123,7 @@ impl<E: Env> Front<E> {
 
     pub(super) async fn try_due_addresses(&self) {
         self.collect_news().await;
-        let (mut due, leads) = (self.targets(), self.service.node().leading_term().is_some());
+        let (mut due, leads) = (self.targets(), self.local.node().leading_term().is_some());
         self.observed(|seen| {
             due.retain(|(node, addr)| {
                 let is_due = |last: &Attempt<rt::Instant<E>>| {
@@ -140,16 +142,19 @@ impl<E: Env> Front<E> {
     }
 
     fn own_bad_settings(&self) -> impl Iterator<Item = String> {
-        self.options.malformed_lines().map(|it| format!("node {}: {it}", self.own.node))
+        self.local
+            .options()
+            .malformed_lines()
+            .map(|it| format!("node {}: {it}", self.local.own().node))
     }
 
     pub(super) fn publish_news(&self) {
         let news = self.observed(|seen| News {
-            node: self.own.node,
+            node: self.local.own().node,
             term: seen.term,
             attempts: seen.attempts.iter().map(|(node, it)| (*node, it.failures.clone())).collect(),
             bad_settings: self.own_bad_settings().collect(),
-            warnings: self.options.warnings.clone(),
+            warnings: self.local.options().warnings.clone(),
         });
         self.archive.publish(NEWS_REQUEST, encode_versioned(&news).into());
     }
@@ -170,7 +175,9 @@ impl<E: Env> Front<E> {
         let mut all = BTreeMap::<String, BTreeSet<NodeId>>::new();
         self.observed(|seen| {
             let others = seen.news.values().map(|it| (it.node, &it.warnings));
-            for (node, texts) in others.chain([(self.own.node, &self.options.warnings)]) {
+            for (node, texts) in
+                others.chain([(self.local.own().node, &self.local.options().warnings)])
+            {
                 for text in texts {
                     all.entry(text.clone()).or_default().insert(node);
                 }
@@ -186,10 +193,10 @@ impl<E: Env> Front<E> {
             let current =
                 seen.news.values().filter(|it| it.term == seen.term && seen.contacts.is_empty());
             let own: Option<Vec<_>> = current
-                .filter_map(|it| it.attempts.get(&self.own.node))
+                .filter_map(|it| it.attempts.get(&self.local.own().node))
                 .map(Option::as_ref)
                 .collect();
-            let own = own.into_iter().flatten().map(|it| (self.own.node, it));
+            let own = own.into_iter().flatten().map(|it| (self.local.own().node, it));
             let others = seen
                 .news
                 .keys()
@@ -211,8 +218,9 @@ impl<E: Env> Front<E> {
     /// Whether other nodes run, and none has tried the address of this leader yet.
     pub(in crate::kafka) fn is_untried(&self) -> bool {
         self.observed(|seen| {
-            let has_tried =
-                |it: &News| it.term == seen.term && it.attempts.contains_key(&self.own.node);
+            let has_tried = |it: &News| {
+                it.term == seen.term && it.attempts.contains_key(&self.local.own().node)
+            };
             !seen.news.is_empty() && !seen.news.values().any(has_tried)
         })
     }
@@ -230,6 +238,6 @@ impl<E: Env> Front<E> {
     }
 
     pub(super) fn has_wrong_address(&self) -> bool {
-        self.failing(FAILURES_NAMED).contains_key(&self.own.node)
+        self.failing(FAILURES_NAMED).contains_key(&self.local.own().node)
     }
 }

@@ -6,20 +6,28 @@
 //! | file | job |
 //! |---|---|
 //! | `addresses` | the nodes try each other's addresses, and the leader collects their news |
+//! | `observations` | the attempts, the news and the contacts of one term |
 //! | `passing` | a leader that no broker reaches passes the lead on |
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use yakt_cluster::env::{Env, rt};
 use yakt_metadata::BrokerId;
 
-use super::front::Front;
+use self::observations::Observations;
+use super::archive::Archive;
+use super::link::Dialer;
+use super::local::LocalController;
 use super::number::checked;
-use super::sight::reach::Observations;
 use crate::service::preflight::SETTLING;
 
+pub(super) use self::addresses::greeting;
+
 mod addresses;
+mod observations;
 mod passing;
 
 /// Pause between two questions to the other nodes.
@@ -31,12 +39,32 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 /// Largest number of brokers whose requests are remembered.
 const CONTACTS_MAX: usize = 10_000;
 
-impl<E: Env> Front<E> {
+/// One node's knowledge of the addresses that work, and of the brokers that reach it.
+pub(super) struct Reachability<E: Env> {
+    local: Arc<LocalController<E>>,
+    dialer: Dialer<E>,
+    archive: Arc<Archive<E>>,
+    seen: Mutex<Observations<rt::Instant<E>>>,
+    /// Held while the lead is passed on, so that no fencing overtakes that.
+    passing: tokio::sync::Mutex<()>,
+}
+
+impl<E: Env> Reachability<E> {
+    pub(super) fn new(local: &Arc<LocalController<E>>, archive: Arc<Archive<E>>) -> Self {
+        Self {
+            local: Arc::clone(local),
+            dialer: Dialer::new(local),
+            archive,
+            seen: Mutex::new(Observations::new(0)),
+            passing: tokio::sync::Mutex::default(),
+        }
+    }
+
     /// Calls `work` with the observations of the present term.
     fn observed<T>(&self, work: impl FnOnce(&mut Observations<rt::Instant<E>>) -> T) -> T {
-        let node = self.service.node();
+        let node = self.local.node();
         let term = node.leading_term().or_else(|| Some(node.known_leader()?.1));
-        let mut seen = self.reach.seen.lock();
+        let mut seen = self.seen.lock();
         if let Some(term) = term.filter(|term| *term > seen.term) {
             *seen = Observations::new(term);
         }
@@ -45,7 +73,6 @@ impl<E: Env> Front<E> {
 
     /// Notes a heartbeat or a registration of `broker` at this leader.
     pub(super) fn note_contact(&self, broker: i32) {
-        self.note_sealed(broker);
         self.observed(|seen| {
             if seen.contacts.len() == CONTACTS_MAX {
                 seen.contacts.pop_last();
@@ -89,7 +116,7 @@ impl<E: Env> Front<E> {
                 rt::sleep::<E>(LOOK_INTERVAL).await;
             }
             self.try_due_addresses().await;
-            if let Some(term) = self.service.node().leading_term() {
+            if let Some(term) = self.local.node().leading_term() {
                 self.review_lead(term).await;
             }
         }

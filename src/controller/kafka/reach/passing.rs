@@ -17,7 +17,7 @@ use yakt_cluster::env::Env;
 use yakt_cluster::node::{NodeId, ServiceFuture, Term};
 use yakt_metadata::{Command, RegisterBrokerRecord, State};
 
-use crate::kafka::front::Front;
+use super::Reachability;
 use crate::leader::{CHANGE_LIMIT, FencingGuard};
 
 /// Whether the brokers are expected at the leader. During a switch and after a restore, their silence has
@@ -56,11 +56,11 @@ fn successors(
     }
 }
 
-impl<E: Env> Front<E> {
+impl<E: Env> Reachability<E> {
     /// Ends a round that has found the brokers, and leaves a lead whose address is known to be wrong.
     pub(super) async fn review_lead(&self, term: Term) {
         let has_notes =
-            self.service.node().image().is_some_and(|it| !it.state.unreached_nodes().is_empty());
+            self.local.node().image().is_some_and(|it| !it.state.unreached_nodes().is_empty());
         if self.is_reached() && has_notes {
             // The next review repeats a failed note.
             self.note_unreached(term, None).await;
@@ -75,15 +75,12 @@ impl<E: Env> Front<E> {
 
     async fn note_unreached(&self, term: Term, node: Option<NodeId>) -> bool {
         let change = Command::NoteUnreached(node);
-        matches!(
-            self.service.node().propose_in(term, &change.into(), CHANGE_LIMIT).await,
-            Ok(Ok(_))
-        )
+        matches!(self.local.node().propose_in(term, &change.into(), CHANGE_LIMIT).await, Ok(Ok(_)))
     }
 
     /// Passes the lead on if the round allows that. False if it has, or if the caller must ask again.
     async fn keeps_lead(&self, term: Term) -> bool {
-        let (_alone, node) = (self.reach.passing.lock().await, self.service.node());
+        let (_alone, node) = (self.passing.lock().await, self.local.node());
         let view = node.image().filter(|it| !self.is_reached() && expects_brokers(&it.state));
         let Some(noted) = view.map(|it| it.state.unreached_nodes().clone()) else { return true };
         self.try_addresses_now().await;
@@ -107,7 +104,7 @@ impl<E: Env> Front<E> {
         for to in successors {
             tracing::warn!(
                 to,
-                addr = self.options.addr,
+                addr = self.local.options().addr,
                 "no broker reaches this leader, so it passes the lead on"
             );
             match node.transfer_leader(to).await {
@@ -121,7 +118,7 @@ impl<E: Env> Front<E> {
     }
 }
 
-impl<E: Env> FencingGuard for Front<E> {
+impl<E: Env> FencingGuard for Reachability<E> {
     fn allows_fencing(&self, term: Term) -> ServiceFuture<'_, bool> {
         Box::pin(self.keeps_lead(term))
     }

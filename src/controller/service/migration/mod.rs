@@ -7,7 +7,6 @@
 use std::sync::Weak;
 use std::time::Duration;
 
-pub(super) use self::preflight::Duties;
 use yakt_base::machine::{self, Applied, Replicated};
 use yakt_cluster::env::Env;
 use yakt_cluster::node::{Consistency, ProposeError, ReadError};
@@ -323,7 +322,7 @@ impl<E: Env> Service<E> {
     ) -> Option<Report> {
         let mut report = self.ask_for_report(state, consistency, deadline).await;
         // The leader learns of this node's settings late.
-        for line in self.0.duties.report(state)?.details.bad_settings {
+        for line in self.0.leader.preflight().report(state)?.details.bad_settings {
             report.get_or_insert_default().details.bad_settings.insert(line);
         }
         report
@@ -341,9 +340,9 @@ impl<E: Env> Service<E> {
         Box::pin(asking).await.filter(|it| it.turn == turn)
     }
 
-    /// Lets the `listener` for Kafka answer questions and guard fencings, while this node leads.
-    pub(crate) fn consult<L: Preflight + FencingGuard + 'static>(&self, listener: Weak<L>) {
-        self.0.duties.controller.guard_by(listener.clone());
-        self.0.duties.preflight.get_or_init(|| listener);
+    /// Lets the Kafka port answer questions and guard fencings, while this node leads.
+    pub(crate) fn consult(&self, preflight: Weak<dyn Preflight>, guard: Weak<dyn FencingGuard>) {
+        self.0.leader.controller().guard_by(guard);
+        self.0.leader.preflight().fill(preflight);
     }
 }

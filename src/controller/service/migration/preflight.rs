@@ -7,18 +7,13 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::join3;
 use serde::{Deserialize, Serialize};
 use yakt_base::codec::{decode_versioned, encode_versioned};
 use yakt_cluster::env::Env;
-use yakt_cluster::node::{LeaderService, Node, ReadError, ServiceFuture, Term};
+use yakt_cluster::node::{Node, ReadError, ServiceFuture};
 use yakt_metadata::{BrokerId, State, Switch};
 
-use crate::leader::Controller;
-use crate::service::plans::Planner;
-use crate::service::{healing, jobs};
-
-/// The start of a question. No request of the [`Controller`] begins so.
+/// The start of a question. No request of the leader's `Controller` begins so.
 const MARK: &[u8] = b"\0migration";
 
 /// The nodes hand back when they have listened this long for a broker that has not arrived.
@@ -114,28 +109,21 @@ pub(crate) trait Preflight: Send + Sync {
     fn examine(&self, turn: u64, request: MigrationRequest) -> ServiceFuture<'_, Verdict>;
 }
 
-/// The [`Controller`] of a node, and its [`Preflight`] if it has one.
-pub(in crate::service) struct Duties<E: Env> {
-    pub(in crate::service) controller: Controller<E>,
-    pub(in crate::service) planner: Arc<Planner<E>>,
-    pub(super) preflight: OnceLock<Weak<dyn Preflight>>,
-}
+/// The leader's side of the questions: its [`Preflight`], if it has one.
+#[derive(Default)]
+pub(in crate::service) struct PreflightSlot(OnceLock<Weak<dyn Preflight>>);
 
 fn without_listener() -> String {
     "YAKt's leader has no listener for Kafka; start every node with --kafka".to_owned()
 }
 
-impl<E: Env> Duties<E> {
-    pub(in crate::service) fn new() -> Arc<Self> {
-        Arc::new(Self {
-            controller: Controller::default(),
-            planner: Arc::default(),
-            preflight: OnceLock::new(),
-        })
+impl PreflightSlot {
+    pub(super) fn fill(&self, preflight: Weak<dyn Preflight>) {
+        self.0.get_or_init(|| preflight);
     }
 
     fn preflight(&self) -> Option<Arc<dyn Preflight>> {
-        self.preflight.get()?.upgrade()
+        self.0.get()?.upgrade()
     }
 
     /// This node's own observations. `None` outside Kafka mode.
@@ -149,24 +137,15 @@ impl<E: Env> Duties<E> {
         };
         Some(self.preflight().map_or_else(blind, |it| it.report(state)))
     }
-}
 
-impl<E: Env> LeaderService<E, State> for Duties<E> {
-    fn is_panic_fatal(&self) -> bool {
-        true
-    }
-
-    fn answer<'a>(
+    /// `None` if `request` is no question about a migration.
+    pub(in crate::service) fn answer<'a, E: Env>(
         &'a self,
         node: &'a Node<E, State>,
-        term: Term,
-        request: Bytes,
-    ) -> ServiceFuture<'a, Bytes> {
-        let Some(question) = request.strip_prefix(MARK).and_then(|it| decode_versioned(it).ok())
-        else {
-            return self.controller.answer(node, term, request);
-        };
-        Box::pin(async move {
+        request: &[u8],
+    ) -> Option<ServiceFuture<'a, Bytes>> {
+        let question = decode_versioned(request.strip_prefix(MARK)?).ok()?;
+        Some(Box::pin(async move {
             Bytes::from(match (question, self.preflight()) {
                 (Question::Report, _) => {
                     encode_versioned(&node.image().and_then(|it| self.report(&it.state)))
@@ -182,19 +161,7 @@ impl<E: Env> LeaderService<E, State> for Duties<E> {
                     encode_versioned(&Verdict::Obstacles(vec![without_listener()]))
                 }
             })
-        })
-    }
-
-    fn lead<'a>(&'a self, node: &'a Node<E, State>, term: Term) -> ServiceFuture<'a, ()> {
-        Box::pin(async move {
-            let jobs = jobs::drive::lead(node, term, &self.planner);
-            join3(
-                self.controller.lead(node, term),
-                jobs,
-                healing::drive::lead(&self.planner, node, term),
-            )
-            .await;
-        })
+        }))
     }
 }
 

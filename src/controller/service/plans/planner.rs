@@ -132,7 +132,7 @@ impl<E: Env> Planner<E> {
 
 impl<E: Env> Service<E> {
     pub(crate) fn planner(&self) -> &Arc<Planner<E>> {
-        &self.0.duties.planner
+        self.0.leader.planner()
     }
 
     /// Plans the moves that empty the brokers `drain`. Without any, it evens out the active

@@ -11,19 +11,20 @@ use yakt_metadata::{
     BrokerId, KRAFT_VERSION, KafkaMode, KafkaVoter, RegisteredController, State, named,
 };
 
+use super::MigrationChecks;
 use super::findings::Culprit::{Cluster, Controller};
 use super::findings::{ASK_LIMIT, CURRENT, Findings, is_recent};
-use crate::kafka::front::{Front, each};
+use crate::kafka::items::each;
 use crate::kafka::migration::calls::Peer;
 use crate::kafka::migration::folder::check_returned;
+use crate::kafka::migration::inquiry::{Process, Role};
 use crate::kafka::number::int;
-use crate::kafka::observers::wall_clock_ms;
-use crate::kafka::sight::inquiry::{Process, Role};
+use crate::kafka::readers::observers::wall_clock_ms;
 use crate::service::preflight::foreign_log;
 
 const OR_CHOOSE: &str = "or choose other voters with --controllers";
 
-impl<E: Env> Front<E> {
+impl<E: Env> MigrationChecks<E> {
     /// The voters `chosen`. By default, the former ones and all other controllers that observe.
     pub(super) async fn check_handback(
         &self,
@@ -55,7 +56,7 @@ impl<E: Env> Front<E> {
             match voter {
                 Ok(voter) => voters.push(voter),
                 // A controller that runs may not have found a new leader yet.
-                Err(why) if required.contains(&id) || !self.has_settled() => {
+                Err(why) if required.contains(&id) || !self.inquiry.has_settled() => {
                     found.passing(Controller(id), format!("{why}, {OR_CHOOSE}"));
                 }
                 Err(_) => {}
@@ -79,7 +80,7 @@ impl<E: Env> Front<E> {
         &self,
     ) -> Result<Vec<KafkaVoter>, String> {
         let (view, found) =
-            (self.service.node().image().ok_or("the node has no state")?, &mut Findings::default());
+            (self.local.node().image().ok_or("the node has no state")?, &mut Findings::default());
         let kafka = view.state.kafka().ok_or("Kafka mode is off")?;
         let voters = self.check_handback(&view.state, kafka, &[], found).await;
         let obstacles = found
@@ -100,15 +101,15 @@ impl<E: Env> Front<E> {
         let mut voters =
             own.map(|it| [&it.voters[..], &it.takeover.retired].concat()).unwrap_or_default();
         voters.retain(|it| unproven.contains(&it.id) && chosen(it.id));
-        voters.iter().filter(|it| !self.is_taken(&it.addr())).map(|it| it.id).collect()
+        voters.iter().filter(|it| !self.quorum.is_taken(&it.addr())).map(|it| it.id).collect()
     }
 
     /// A stopped voter may have uncommitted records. When it returns, Kafka's leader cuts them off, which makes
     /// it deaf to the seal and to the new voters.
     pub(super) fn danger_of_stopped_voters(&self, state: &State) -> Option<String> {
         let mut stopped = state.unproven_voters();
-        stopped.extend(self.old_voters().iter().map(|it| it.id));
-        stopped.retain(|id| self.observers.end_of(int(*id), CURRENT).is_none());
+        stopped.extend(self.quorum.old_voters().iter().map(|it| it.id));
+        stopped.retain(|id| self.readers.observers.end_of(int(*id), CURRENT).is_none());
         (!stopped.is_empty()).then(|| format!(
         "{}: left out while silent. Delete the folder __cluster_metadata-0 of such a controller \
          before it starts again, or it can take itself for a voter", named("controller", stopped)))
@@ -120,8 +121,9 @@ impl<E: Env> Front<E> {
         kafka: &KafkaMode,
         id: BrokerId,
     ) -> Result<KafkaVoter, String> {
-        let now_ms = wall_clock_ms(self.service.node().env());
+        let now_ms = wall_clock_ms(self.local.node().env());
         let replica = self
+            .readers
             .observers
             .recent()
             .into_iter()
@@ -134,7 +136,7 @@ impl<E: Env> Front<E> {
         if !is_recent(replica.caught_up_ms, now_ms) {
             return Err("lagging behind YAKt's leader; wait".to_owned());
         }
-        let (directory, name) = (replica.directory, &self.own.listener_name);
+        let (directory, name) = (replica.directory, &self.local.own().listener_name);
         let stored =
             kafka.succession.voters.iter().filter(|it| it.id == id).map(|it| (&it.host, it.port));
         let listeners =
@@ -163,12 +165,13 @@ impl<E: Env> Front<E> {
                 addrs: vec![voter.addr()],
                 role: Role::Controller,
             };
-            let mut peer = Peer::new(self, voter.addr());
+            let mut peer = Peer::new(&self.quorum, voter.addr());
             let levels = rt::timeout::<E, _>(ASK_LIMIT, async {
                 peer.check_rights().await?;
                 peer.levels().await
             });
-            let (settings, levels) = join(self.settings_of(&process, ASK_LIMIT), levels).await;
+            let (settings, levels) =
+                join(self.inquiry.settings_of(&process, ASK_LIMIT), levels).await;
             settings.map_err(|why| format!("{why}; check its listeners"))?;
             let signs = differences(state, &voter, &levels.ok_or("no answer to a fetch; wait")??);
             if signs.is_empty() { Ok(voter) } else { Err(foreign_log(&signs.join("; "))) }

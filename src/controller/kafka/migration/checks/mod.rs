@@ -6,8 +6,7 @@
 //! | file | job |
 //! |---|---|
 //! | `takeover`, `handback`, `rivals`, `signposts`, `stopped` | the checks of each step |
-//! | `inquiry` | reads the settings of Kafka's processes, and adopts them |
-//! | `profile` | compares them with the options of a node |
+//! | `profile` | compares the settings of Kafka's processes with the options of a node |
 //! | `findings` | collects the obstacles |
 
 use std::convert::Infallible;
@@ -22,15 +21,20 @@ use yakt_cluster::node::ServiceFuture;
 use yakt_metadata::{KafkaMode, Phase, State, Switch};
 
 use self::findings::{Culprit, Findings};
-use crate::kafka::archive::PROFILE_REQUEST;
-use crate::kafka::front::Front;
+use super::calls::KafkaQuorum;
+use super::inquiry::{SettingsInquiry, has_led};
+use super::news::SharedNews;
+use crate::kafka::access::AccessControl;
+use crate::kafka::archive::{Archive, PROFILE_REQUEST};
+use crate::kafka::local::LocalController;
+use crate::kafka::reach::Reachability;
+use crate::kafka::readers::Readers;
 use crate::service::preflight::{
     Details, MigrationRequest, Preflight, Report, Verdict, WARNING_MARK,
 };
 
 mod findings;
 mod handback;
-mod inquiry;
 mod profile;
 mod rivals;
 mod signposts;
@@ -40,33 +44,53 @@ mod takeover;
 /// Pause between two looks at a node that starts.
 const START_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Shortest time between the starts of two checks. Each connects to every controller and node, and a
-/// follower that does not hear its leader repeats its question 50 times a second.
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-
 /// Delay before a new leader postpones its verdict, because a client asks again immediately.
 const LATER_PAUSE: Duration = Duration::from_millis(250);
 
-impl<E: Env> Front<E> {
-    /// Answers the questions of the service and of other nodes from now on.
-    pub(in crate::kafka) async fn serve_checks(self: &Arc<Self>) -> Infallible {
-        self.service.consult(Arc::<Self>::downgrade(self));
-        // The profile depends on the addresses that the node has bound.
-        while !self.service.node().is_ready() {
-            rt::sleep::<E>(START_INTERVAL).await;
+/// Judges the steps of the operator, and reports on the migration.
+pub(super) struct MigrationChecks<E: Env> {
+    local: Arc<LocalController<E>>,
+    access: AccessControl<E>,
+    quorum: KafkaQuorum<E>,
+    inquiry: SettingsInquiry<E>,
+    readers: Arc<Readers<E>>,
+    reach: Arc<Reachability<E>>,
+    news: SharedNews<E>,
+}
+
+impl<E: Env> MigrationChecks<E> {
+    pub(super) fn new(
+        local: &Arc<LocalController<E>>,
+        readers: Arc<Readers<E>>,
+        reach: Arc<Reachability<E>>,
+        news: SharedNews<E>,
+    ) -> Self {
+        Self {
+            local: Arc::clone(local),
+            access: AccessControl::new(local),
+            quorum: KafkaQuorum::new(local),
+            inquiry: SettingsInquiry::new(local),
+            readers,
+            reach,
+            news,
         }
-        self.archive.publish(PROFILE_REQUEST, encode_versioned(&self.profile()).into());
-        Box::pin(self.keep_inquiring()).await
     }
 
-    /// The wait before the next check may begin. `None` if too many are waiting.
-    fn book_check(&self) -> Option<Duration> {
-        let (mut inquiry, now) = (self.inquiry.lock(), rt::now::<E>());
-        let start = inquiry.next_check.map_or(now, |next| next.max(now));
-        (start - now <= LATER_PAUSE).then(|| {
-            inquiry.next_check = Some(start + CHECK_INTERVAL);
-            start - now
-        })
+    pub(super) const fn inquiry(&self) -> &SettingsInquiry<E> {
+        &self.inquiry
+    }
+
+    /// Answers the questions of the service and of other nodes from now on.
+    pub(super) async fn serve(self: &Arc<Self>, archive: &Archive<E>) -> Infallible {
+        self.local
+            .service()
+            .consult(Arc::<Self>::downgrade(self), Arc::<Reachability<E>>::downgrade(&self.reach));
+        // The profile depends on the addresses that the node has bound.
+        while !self.local.node().is_ready() {
+            rt::sleep::<E>(START_INTERVAL).await;
+        }
+        archive.publish(PROFILE_REQUEST, encode_versioned(&self.profile()).into());
+        Box::pin(self.inquiry.keep_inquiring()).await
     }
 
     async fn check(
@@ -99,7 +123,7 @@ impl<E: Env> Front<E> {
                         found.passing(Culprit::Cluster, format!("{WARNING_MARK}{text}"));
                     }
                 }
-                Switch::Yield { voters, node: self.own.node }
+                Switch::Yield { voters, node: self.local.own().node }
             }
             MigrationRequest::Thaw => {
                 self.check_unrivalled(kafka, found).await;
@@ -117,35 +141,36 @@ impl<E: Env> Front<E> {
     }
 }
 
-impl<E: Env> Preflight for Front<E> {
+impl<E: Env> Preflight for MigrationChecks<E> {
     fn report(&self, state: &State) -> Report {
-        let (age, running, needs) = (self.age(), self.running_signposts(), self.needs(state));
+        let (age, running, needs) =
+            (self.inquiry.age(), self.running_signposts(), self.needs(state));
         let under_kafka =
-            state.kafka().filter(|_| state.phase() == Phase::Shadow && inquiry::has_led(state));
+            state.kafka().filter(|_| state.phase() == Phase::Shadow && has_led(state));
         let (dead, stranded) = {
-            let sight = self.sight.lock();
-            (sight.seals.dead.clone(), sight.stranded.clone())
+            let news = self.news.lock();
+            (news.seals.dead.clone(), news.stranded.clone())
         };
         let details = Details {
             idle: self.idle_signposts(state),
             dead,
             unproven: self.overdue_proofs(state),
             stranded,
-            wrong_addresses: self.wrong_addresses(),
-            bad_settings: self.bad_settings(),
+            wrong_addresses: self.reach.wrong_addresses(),
+            bad_settings: self.reach.bad_settings(),
             warnings: under_kafka
                 .map(|it| self.dangers_under_kafka(state, &it.succession.voters))
                 .unwrap_or_default(),
         };
-        let sight = self.sight.lock();
+        let news = self.news.lock();
         Report {
             turn: state.kafka().map_or(0, |it| it.succession.turn),
             age,
-            lag: sight.high_watermark.map(|it| it.saturating_sub(state.kafka_position().end)),
-            behind: sight.caught_up.map(|at| rt::now::<E>() - at),
+            lag: news.high_watermark.map(|it| it.saturating_sub(state.kafka_position().end)),
+            behind: news.caught_up.map(|at| rt::now::<E>() - at),
             // The work notices the end of its turn a moment later.
-            trouble: sight.trouble.clone().filter(|_| {
-                sight.phase.as_ref().map(discriminant) == Some(discriminant(&state.phase()))
+            trouble: news.trouble.clone().filter(|_| {
+                news.phase.as_ref().map(discriminant) == Some(discriminant(&state.phase()))
             }),
             running,
             needs,
@@ -155,15 +180,15 @@ impl<E: Env> Preflight for Front<E> {
 
     fn examine(&self, turn: u64, request: MigrationRequest) -> ServiceFuture<'_, Verdict> {
         Box::pin(async move {
-            let wait = self.book_check();
+            let wait = self.inquiry.book_check(LATER_PAUSE);
             rt::sleep::<E>(wait.unwrap_or(LATER_PAUSE)).await;
             if wait.is_none() {
                 return Verdict::Later;
             }
             let is_in_turn =
                 |state: &State| state.kafka().is_some_and(|it| it.succession.turn == turn);
-            let current = || self.service.node().image().filter(|it| is_in_turn(&it.state));
-            let (has_settled, mut found) = (self.has_settled(), Findings::default());
+            let current = || self.local.node().image().filter(|it| is_in_turn(&it.state));
+            let (has_settled, mut found) = (self.inquiry.has_settled(), Findings::default());
             let Some(view) = current() else { return Verdict::Later };
             let Some(kafka) = view.state.kafka() else { return Verdict::Later };
             let step = self.check(&view.state, kafka, request, &mut found).await;

@@ -12,8 +12,8 @@ use yakt_cluster::env::Env;
 use yakt_cluster::node::NodeId;
 use yakt_metadata::{Fallbacks, GuardRails};
 
-use crate::kafka::front::Front;
-use crate::kafka::sight::settings::{Settings, items};
+use super::MigrationChecks;
+use crate::kafka::migration::inquiry::settings::{Settings, items};
 
 const AUTHORIZER: &str = "authorizer.class.name";
 const SUPER_USERS: &str = "super.users";
@@ -62,14 +62,14 @@ pub(super) struct Profile {
     unhonoured: BTreeMap<String, String>,
 }
 
-impl<E: Env> Front<E> {
+impl<E: Env> MigrationChecks<E> {
     pub(super) fn profile(&self) -> Profile {
-        let (options, admission) = (&self.options, self.admission());
+        let (options, admission) = (self.local.options(), self.local.admission());
         let security = options.security.as_ref();
         Profile {
-            node: self.own.node,
-            quota: self.service.node().quota(),
-            listener_name: self.own.listener_name.to_string(),
+            node: self.local.own().node,
+            quota: self.local.node().quota(),
+            listener_name: self.local.own().listener_name.to_string(),
             protocols: sorted(admission.protocols.iter()),
             mechanisms: sorted(admission.mechanisms.iter()),
             client_auth: admission.client_auth.to_string(),
@@ -78,14 +78,14 @@ impl<E: Env> Front<E> {
             allows_tls_1_2: security.is_none_or(|it| it.allows_tls_1_2),
             plain_users: security
                 .and_then(|it| Some(it.passwords.as_ref()?.keys().cloned().collect())),
-            authorizer: self.authorizes().then(|| {
+            authorizer: self.access.authorizes().then(|| {
                 (options.authorizer.super_users.clone(), options.authorizer.allows_without_acl)
             }),
             token_digest: options
                 .token_secret
                 .as_ref()
                 .map(|it| Sha256::digest(it.expose()).into()),
-            exposures: (self.service.node().posture().side_doors())
+            exposures: (self.local.node().posture().side_doors())
                 .map(|port| format!("{port} without credentials; restart with --cluster-key"))
                 .collect(),
             file: options.properties.clone(),

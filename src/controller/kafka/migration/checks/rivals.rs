@@ -5,12 +5,13 @@
 use yakt_cluster::env::{Env, rt};
 use yakt_metadata::{KafkaMode, KafkaVoter, Phase};
 
+use super::MigrationChecks;
 use super::findings::{ASK_LIMIT, Culprit, Findings};
-use crate::kafka::front::{Front, each};
+use crate::kafka::items::each;
 use crate::kafka::migration::calls::Peer;
 use crate::kafka::number::int;
 
-impl<E: Env> Front<E> {
+impl<E: Env> MigrationChecks<E> {
     pub(super) async fn check_unrivalled(&self, kafka: &KafkaMode, found: &mut Findings) {
         let asking = each(kafka.succession.voters.clone(), |voter: KafkaVoter| async move {
             (voter.id, rt::timeout::<E, _>(ASK_LIMIT, self.rival(kafka, &voter)).await.flatten())
@@ -21,7 +22,7 @@ impl<E: Env> Front<E> {
     }
 
     async fn rival(&self, kafka: &KafkaMode, voter: &KafkaVoter) -> Option<String> {
-        let (own, seen) = (&kafka.succession, self.survey(vec![voter.addr()]).await);
+        let (own, seen) = (&kafka.succession, self.quorum.survey(vec![voter.addr()]).await);
         if let Phase::Frozen(epoch) = own.phase {
             // Only the export has this epoch, even before its first election.
             let text = "running on the export; start a majority of its controllers, wait until YAKt is \
@@ -30,10 +31,10 @@ impl<E: Env> Front<E> {
         }
         // A signpost may still name a lost node, or its leader from before the takeover.
         let (leader, addr) = seen.leader.filter(|(it, _)| {
-            !self.is_node(it.id) && own.taken_at.is_none_or(|at| it.epoch > at.epoch)
+            !self.quorum.is_node(it.id) && own.taken_at.is_none_or(|at| it.epoch > at.epoch)
         })?;
         let is_rival = own.voters.iter().any(|it| int(it.id) == leader.id)
-            || Peer::new(self, addr).describe().await.is_ok();
+            || Peer::new(&self.quorum, addr).describe().await.is_ok();
         is_rival.then(|| format!(
             "controller {} leads, so the restored state is out of date; stop these nodes, and start \
              empty ones with --kafka-shadow", leader.id

@@ -9,11 +9,10 @@ use yakt_cluster::env::{Env, rt};
 use yakt_cluster::node::MemberStatus;
 use yakt_metadata::{BrokerId, GuardRails, KafkaMode, KafkaVoter, Phase, State, named};
 
+use super::MigrationChecks;
 use super::findings::{ASK_LIMIT, CURRENT, Culprit, Findings};
-use super::inquiry::ADDRESS_LISTS;
-use crate::kafka::front::Front;
-use crate::kafka::sight::inquiry::Role;
-use crate::kafka::sight::settings::items;
+use crate::kafka::migration::inquiry::settings::items;
+use crate::kafka::migration::inquiry::{ADDRESS_LISTS, Role};
 use crate::service::preflight::SETTLING;
 
 /// The form in which `[ID@]HOST:PORT` is compared.
@@ -44,28 +43,33 @@ fn needed(kafka: &KafkaMode, members: &[MemberStatus], list: &str) -> Option<Vec
         .then(|| named.map(|it| it.id).collect())
 }
 
-impl<E: Env> Front<E> {
+impl<E: Env> MigrationChecks<E> {
     /// The signposts that each broker needs, if that is known.
     pub(super) fn needs(&self, state: &State) -> BTreeMap<BrokerId, Vec<BrokerId>> {
         let Some(kafka) = state.kafka().filter(|_| state.phase() == Phase::Leading) else {
             return BTreeMap::new();
         };
-        let members = self.service.node().status().nodes;
+        let members = self.local.node().status().nodes;
         let lists = self.address_lists(state).into_iter();
         lists.filter_map(|(id, list)| Some((id, needed(kafka, &members, &list)?))).collect()
     }
 
     /// The addresses in the file of each broker that has shown them.
     fn address_lists(&self, state: &State) -> BTreeMap<BrokerId, String> {
-        let lists = self.answers(state, Role::Broker).into_iter().filter_map(|(id, answer)| {
-            let settings = answer.ok()??;
-            Some((id, ADDRESS_LISTS.iter().find_map(|it| settings.get(it))?.to_owned()))
-        });
+        let lists =
+            self.inquiry.answers(state, Role::Broker).into_iter().filter_map(|(id, answer)| {
+                let settings = answer.ok()??;
+                Some((id, ADDRESS_LISTS.iter().find_map(|it| settings.get(it))?.to_owned()))
+            });
         lists.collect()
     }
 
     pub(super) async fn inquire_brokers(&self, state: &State) {
-        rt::timeout::<E, _>(ASK_LIMIT, self.inquire(self.processes(state), ASK_LIMIT)).await;
+        rt::timeout::<E, _>(
+            ASK_LIMIT,
+            self.inquiry.inquire(self.inquiry.processes(state), ASK_LIMIT),
+        )
+        .await;
     }
 
     /// The warnings for a cluster that returns to these `voters`, or has returned.
@@ -103,17 +107,16 @@ impl<E: Env> Front<E> {
 
     /// The signposts that have answered for a while without fetching.
     pub(super) fn idle_signposts(&self, state: &State) -> Vec<BrokerId> {
-        let (mut all, sight) = (self.running_signposts(), self.sight.lock());
-        let is_idle = |id: &BrokerId| {
-            sight.fetched.get(id).is_some_and(|at| rt::now::<E>() - *at >= SETTLING)
-        };
+        let (mut all, news) = (self.running_signposts(), self.news.lock());
+        let is_idle =
+            |id: &BrokerId| news.fetched.get(id).is_some_and(|at| rt::now::<E>() - *at >= SETTLING);
         all.retain(|id| state.phase() == Phase::Leading && is_idle(id));
         all
     }
 
     /// Names each former voter whose proof of the seal needs the operator.
     pub(super) fn overdue_proofs(&self, state: &State) -> Vec<String> {
-        let due = self.sight.lock().seals.due.clone();
+        let due = self.news.lock().seals.due.clone();
         let is_overdue =
             |id: &BrokerId| due.get(id).is_some_and(|at| rt::now::<E>() - *at >= SETTLING);
         let text = |id| {
@@ -130,9 +133,8 @@ impl<E: Env> Front<E> {
     }
 
     pub(in crate::kafka::migration) fn running_signposts(&self) -> Vec<BrokerId> {
-        let (sight, now) = (self.sight.lock(), rt::now::<E>());
-        sight
-            .signposts
+        let (news, now) = (self.news.lock(), rt::now::<E>());
+        news.signposts
             .iter()
             .filter(|(_, (at, _))| now - *at <= CURRENT)
             .map(|(id, _)| *id)
@@ -170,7 +172,7 @@ impl<E: Env> Front<E> {
                 );
                 if running.contains(id) {
                     found.lasting(Culprit::Broker(broker), [text]);
-                } else if !has_another || !self.has_settled() {
+                } else if !has_another || !self.inquiry.has_settled() {
                     found.passing(Culprit::Broker(broker), text);
                 }
             }

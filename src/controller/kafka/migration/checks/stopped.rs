@@ -10,8 +10,9 @@ use tokio::io::AsyncReadExt;
 use yakt_cluster::env::{Env, rt};
 use yakt_metadata::{BrokerId, KafkaMode, KafkaVoter, State};
 
+use super::MigrationChecks;
 use super::findings::{ASK_LIMIT, CURRENT, Culprit, Findings};
-use crate::kafka::front::{Front, each};
+use crate::kafka::items::each;
 use crate::kafka::number::int;
 
 /// Longest wait for a connection, and the time for which it must then stay open. A proxy closes it
@@ -34,7 +35,7 @@ fn addresses(state: &State, kafka: &KafkaMode, id: BrokerId) -> Vec<String> {
     own.filter(|addr| of_brokers(false).all(|other| other != *addr)).collect()
 }
 
-impl<E: Env> Front<E> {
+impl<E: Env> MigrationChecks<E> {
     pub(super) async fn check_stopped(
         &self,
         state: &State,
@@ -67,20 +68,20 @@ impl<E: Env> Front<E> {
 
     /// Returns `addr` if a process holds that port. A paused process does too.
     async fn open_port(&self, addr: String) -> Option<String> {
-        if self.is_taken(&addr) {
+        if self.quorum.is_taken(&addr) {
             return None;
         }
-        let dialing = rt::dial(self.service.node().env(), &addr);
+        let dialing = rt::dial(self.local.node().env(), &addr);
         let mut stream = rt::timeout::<E, _>(WATCH, dialing).await?.ok()?;
         let is_closed = matches!(rt::timeout::<E, _>(WATCH, stream.read_u8()).await, Some(Err(_)));
         (!is_closed).then_some(addr)
     }
 
     async fn keeps_fetching(&self, id: BrokerId) -> bool {
-        if self.observers.end_of(int(id), CURRENT).is_none() {
+        if self.readers.observers.end_of(int(id), CURRENT).is_none() {
             return false;
         }
         rt::sleep::<E>(WATCH).await;
-        self.observers.end_of(int(id), FETCH_GAP).is_some()
+        self.readers.observers.end_of(int(id), FETCH_GAP).is_some()
     }
 }

@@ -8,42 +8,42 @@ use yakt_base::machine::Machine;
 use yakt_cluster::env::{Env, rt};
 use yakt_metadata::{BrokerId, BrokerStatus, ElectionRule, KafkaMode, State, named};
 
+use super::MigrationChecks;
 use super::findings::Culprit::{Broker, Cluster, Controller, Node};
 use super::findings::{ASK_LIMIT, CURRENT, Findings, is_recent};
 use super::profile::Profile;
 use crate::kafka::archive::PROFILE_REQUEST;
-use crate::kafka::front::Front;
+use crate::kafka::migration::inquiry::Role;
 use crate::kafka::number::{checked, int, long};
 use crate::kafka::protocol::quorum::Quorum;
-use crate::kafka::sight::inquiry::Role;
 
-impl<E: Env> Front<E> {
+impl<E: Env> MigrationChecks<E> {
     pub(super) async fn check_takeover(
         &self,
         state: &State,
         kafka: &KafkaMode,
         found: &mut Findings,
     ) {
-        let mut voters = self.processes(state);
+        let mut voters = self.inquiry.processes(state);
         voters.retain(|it| it.role == Role::Controller);
         let (quorum, others, (), ()) = join4(
-            rt::timeout::<E, _>(ASK_LIMIT, Box::pin(self.describe_old_quorum())),
-            join_all(self.service.node().ask_companions(PROFILE_REQUEST, ASK_LIMIT)),
-            self.inquire(voters, ASK_LIMIT),
-            self.try_addresses_now(),
+            rt::timeout::<E, _>(ASK_LIMIT, Box::pin(self.quorum.describe_old_quorum())),
+            join_all(self.local.node().ask_companions(PROFILE_REQUEST, ASK_LIMIT)),
+            self.inquiry.inquire(voters, ASK_LIMIT),
+            self.reach.try_addresses_now(),
         )
         .await;
         let others = others.iter().flatten().filter_map(|it| decode_versioned(it).ok());
         let profiles: Vec<Profile> = others.chain([self.profile()]).collect();
         self.check_nodes(state, kafka, &profiles, found);
         self.check_shadow(found);
-        found.warnings.extend(self.setting_warnings());
-        for (node, fault) in self.doubtful_addresses() {
+        found.warnings.extend(self.reach.setting_warnings());
+        for (node, fault) in self.reach.doubtful_addresses() {
             found.passing(Node(node), fault);
         }
-        if self.is_untried() {
+        if self.reach.is_untried() {
             found.passing(
-                Node(self.own.node),
+                Node(self.local.own().node),
                 "no other node has tried its Kafka address yet; wait",
             );
         }
@@ -62,16 +62,16 @@ impl<E: Env> Front<E> {
             ),
         }
         self.check_settings(state, kafka, &profiles, found);
-        if !self.adopt_settings().await {
+        if !self.inquiry.adopt_settings().await {
             found.passing(Cluster, "the controllers' settings are not stored yet; try again");
         }
     }
 
     fn check_shadow(&self, found: &mut Findings) {
-        let sight = self.sight.lock();
-        if let Some(trouble) = &sight.trouble {
+        let news = self.news.lock();
+        if let Some(trouble) = &news.trouble {
             found.passing(Cluster, format!("the shadow is stuck: {trouble}"));
-        } else if sight.caught_up.is_none_or(|at| rt::now::<E>() - at > CURRENT) {
+        } else if news.caught_up.is_none_or(|at| rt::now::<E>() - at > CURRENT) {
             found.passing(Cluster, "the shadow lags; wait until `yakt kafka status` shows no lag");
         }
     }
@@ -84,8 +84,8 @@ impl<E: Env> Front<E> {
         profiles: &[Profile],
         found: &mut Findings,
     ) {
-        let (node, own, size) = (self.service.node(), self.profile(), state.state_bytes());
-        let progress = self.voters.look(node);
+        let (node, own, size) = (self.local.node(), self.profile(), state.state_bytes());
+        let progress = self.readers.voters.look(node);
         for member in node.status().nodes {
             let id = member.id;
             let current = progress.get(&id).and_then(|it| it.current);
@@ -122,7 +122,7 @@ impl<E: Env> Front<E> {
         profiles: &[Profile],
         found: &mut Findings,
     ) {
-        let answers = self.answers(state, Role::Controller);
+        let answers = self.inquiry.answers(state, Role::Controller);
         match kafka.succession.leader.and_then(|(id, _)| answers.get(&id)) {
             Some(Ok(_)) => {}
             Some(Err(why)) => found.passing(

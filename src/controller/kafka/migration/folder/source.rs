@@ -11,8 +11,9 @@ use yakt_metadata::{BrokerId, KafkaClusterId, KafkaMode, Phase, State};
 use super::log::Log;
 use super::{BadFile, META_PROPERTIES, QUORUM_STATE, ReadFile};
 use crate::kafka::migration::fold::Fold;
+use crate::kafka::options::KafkaOptions;
+use crate::kafka::parse_properties;
 use crate::kafka::protocol::METADATA_TOPIC_ID;
-use crate::kafka::{KafkaOptions, parse_properties};
 
 /// The file with the topic id of a partition's folder.
 const PARTITION_METADATA: &str = "partition.metadata";

@@ -16,12 +16,12 @@ use yakt_cluster::env::{Env, rt};
 use yakt_metadata::{BrokerId, Fact, KafkaVoter, Piece, State, Switch};
 
 use super::LENGTH_MAX;
+use crate::kafka::migration::news::seal::Reading;
 use crate::kafka::migration::pending::inherited;
+use crate::kafka::migration::phase_driver::{Halt, PhaseDriver};
 use crate::kafka::migration::seal_records;
-use crate::kafka::migration::turn::{Halt, Turn};
 use crate::kafka::number::int;
 use crate::kafka::protocol::batch::EncodedRecord;
-use crate::kafka::sight::seal::Reading;
 
 /// Pause between two looks at the voters.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -45,7 +45,7 @@ const DEAFNESS: Duration = Duration::from_secs(4);
 
 /// The memory of one turn.
 struct LateProofs<'a, E: Env> {
-    turn: &'a Turn<'a, E>,
+    driver: &'a PhaseDriver<'a, E>,
     /// The fillers of all further seals so far.
     fillers: u64,
     /// The voters that have failed a probe since the last seal.
@@ -54,20 +54,20 @@ struct LateProofs<'a, E: Env> {
     mute: BTreeMap<BrokerId, rt::Instant<E>>,
 }
 
-impl<E: Env> Turn<'_, E> {
+impl<E: Env> PhaseDriver<'_, E> {
     pub(in crate::kafka::migration) async fn prove_late_voters(&self) -> Result<Infallible, Halt> {
         let mut proofs =
-            LateProofs { turn: self, fillers: 0, deaf: BTreeSet::new(), mute: BTreeMap::new() };
+            LateProofs { driver: self, fillers: 0, deaf: BTreeSet::new(), mute: BTreeMap::new() };
         let (mut pause, mut due) = (INTERVAL, rt::now::<E>());
         loop {
-            self.front.sight.lock().seals.paused.clear();
+            self.news.lock().seals.paused.clear();
             rt::sleep::<E>(INTERVAL).await;
             // A new epoch would hide a rival from the brokers that have followed it.
             let is_free = |state: &State| state.kafka().is_some_and(|it| !it.succession.is_muted);
             if !self.look(is_free) || self.rival().is_some() {
                 continue;
             }
-            let shown = std::mem::take(&mut self.front.sight.lock().seals.shown);
+            let shown = std::mem::take(&mut self.news.lock().seals.shown);
             proofs.store(shown.into_iter().collect()).await?;
             self.store_new_directories().await;
             let ready = proofs.survey();
@@ -86,47 +86,48 @@ impl<E: Env> Turn<'_, E> {
 
 impl<E: Env> LateProofs<'_, E> {
     async fn store(&self, proven: Vec<BrokerId>) -> Result<(), Halt> {
-        if proven.is_empty() { Ok(()) } else { self.turn.take(Switch::Prove(proven)).await }
+        if proven.is_empty() { Ok(()) } else { self.driver.take(Switch::Prove(proven)).await }
     }
 
     fn is_held_back(&self, id: BrokerId) -> bool {
-        self.turn.look(|state| state.takeover().is_some_and(|it| it.holds_back(id)))
+        self.driver.look(|state| state.takeover().is_some_and(|it| it.holds_back(id)))
     }
 
     /// Notes the voters that lack a proof, for `yakt health`. Returns those that can be probed.
     fn survey(&self) -> Vec<KafkaVoter> {
-        let (front, mut ready) = (self.turn.front, Vec::new());
+        let (driver, mut ready) = (self.driver, Vec::new());
         let (mut dead, mut due) = (BTreeSet::new(), BTreeSet::new());
-        for id in self.turn.look(State::unproven_voters) {
-            let voter = front.old_voters().into_iter().find(|it| it.id == id);
+        for id in self.driver.look(State::unproven_voters) {
+            let voter = driver.quorum.old_voters().into_iter().find(|it| it.id == id);
             let waits = if self.is_held_back(id) {
-                let stop = front.sight.lock().seals.stops.get(&id).copied();
+                let stop = driver.news.lock().seals.stops.get(&id).copied();
                 let waits = stop.is_some_and(|(at, _)| rt::now::<E>() - at < RECENT);
                 due.extend(waits.then_some(id));
                 waits
-            } else if voter.as_ref().is_some_and(|it| front.is_taken(&it.addr())) {
+            } else if voter.as_ref().is_some_and(|it| driver.quorum.is_taken(&it.addr())) {
                 dead.insert(id);
                 false
             } else {
                 due.insert(id);
-                front.observers.end_of(int(id), RECENT).is_some()
+                driver.readers.observers.end_of(int(id), RECENT).is_some()
             };
-            ready.extend(voter.filter(|_| waits && front.running_signposts().contains(&id)));
+            ready
+                .extend(voter.filter(|_| waits && driver.checks.running_signposts().contains(&id)));
         }
-        let seals = &mut front.sight.lock().seals;
+        let seals = &mut driver.news.lock().seals;
         let since = |id| (id, seals.due.get(&id).copied().unwrap_or_else(rt::now::<E>));
         (seals.due, seals.dead) = (due.into_iter().map(since).collect(), dead);
         ready
     }
 
     fn is_at_seal(&self, id: BrokerId) -> bool {
-        let limit = self.turn.look(|state| self.turn.front.limit_of(state, id));
-        limit.is_some_and(|end| self.turn.front.sight.lock().seals.is_at(id, end))
+        let limit = self.driver.look(|state| self.driver.gate.limit_of(state, id));
+        limit.is_some_and(|end| self.driver.news.lock().seals.is_at(id, end))
     }
 
     /// Brings `voters` to a seal, and probes them. Returns whether a probe has had a result.
     async fn hold_round(&mut self, voters: &[KafkaVoter]) -> Result<bool, Halt> {
-        let turn = self.turn;
+        let driver = self.driver;
         let is_ready =
             |this: &Self, it: &KafkaVoter| this.is_at_seal(it.id) && !this.deaf.contains(&it.id);
         if !voters.iter().any(|it| is_ready(self, it)) {
@@ -136,14 +137,14 @@ impl<E: Env> LateProofs<'_, E> {
         if voters.is_empty() {
             return Ok(false);
         }
-        let epoch = turn.raise_epoch().await?;
-        let readings = join_all(voters.iter().map(|it| turn.probe(it, epoch))).await;
+        let epoch = driver.raise_epoch().await?;
+        let readings = join_all(voters.iter().map(|it| driver.probe(it, epoch))).await;
         let with = |reading| -> Vec<_> {
             voters.iter().zip(&readings).filter(|it| *it.1 == reading).map(|it| it.0.id).collect()
         };
         self.deaf.extend(with(Reading::Missed));
         if readings.iter().any(|it| *it != Reading::Read) {
-            turn.raise_epoch().await?;
+            driver.raise_epoch().await?;
         }
         self.store(with(Reading::Read)).await?;
         Ok(readings.iter().any(|it| *it != Reading::Unknown))
@@ -151,32 +152,32 @@ impl<E: Env> LateProofs<'_, E> {
 
     /// Appends a seal if `voters` could get it, and waits until they have it.
     async fn offer_seal(&mut self, voters: &[KafkaVoter]) -> Result<(), Halt> {
-        let (turn, start) = (self.turn, self.turn.position().end);
+        let (driver, start) = (self.driver, self.driver.position().end);
         let holds_back = voters.iter().any(|it| self.is_held_back(it.id));
         let is_deaf = voters.iter().any(|it| self.deaf.contains(&it.id));
         let fillers = if is_deaf { self.next_length() } else { Some(0) };
         let Some(fillers) = fillers.filter(|_| !holds_back || self.is_covered(0)) else {
             return Ok(());
         };
-        turn.front.sight.lock().seals.paused = voters.iter().map(|it| (it.id, start)).collect();
+        driver.news.lock().seals.paused = voters.iter().map(|it| (it.id, start)).collect();
         self.reseal(fillers).await?;
-        let end = turn.look(|state| state.takeover().map_or(0, |it| it.resealed_at));
+        let end = driver.look(|state| state.takeover().map_or(0, |it| it.resealed_at));
         if holds_back {
-            if !turn.wait_until(FETCH_LIMIT, || self.is_covered(end)).await {
+            if !driver.wait_until(FETCH_LIMIT, || self.is_covered(end)).await {
                 return Ok(());
             }
-            turn.front.sight.lock().seals.covered = end;
+            driver.news.lock().seals.covered = end;
         }
         self.deaf.clear();
-        turn.wait_until(FETCH_LIMIT, || voters.iter().all(|it| self.is_at_seal(it.id))).await;
+        driver.wait_until(FETCH_LIMIT, || voters.iter().all(|it| self.is_at_seal(it.id))).await;
         Ok(())
     }
 
     /// Whether a majority of the former voters has a record after the offset `end`.
     fn is_covered(&self, end: u64) -> bool {
         let is_beyond =
-            |id: BrokerId| self.turn.front.observers.end_of(int(id), RECENT) > Some(end);
-        self.turn.look(|state| {
+            |id: BrokerId| self.driver.readers.observers.end_of(int(id), RECENT) > Some(end);
+        self.driver.look(|state| {
             state.takeover().is_some_and(|own| {
                 let beyond =
                     own.proofs.keys().filter(|id| !own.holds_back(**id) && is_beyond(**id));
@@ -188,8 +189,8 @@ impl<E: Env> LateProofs<'_, E> {
     /// Brokers get uncommitted records too, so a cut can make one deaf. It then finds no address for its
     /// heartbeats.
     fn has_deaf_broker(&mut self) -> bool {
-        let (front, now) = (self.turn.front, rt::now::<E>());
-        self.mute = self.turn.look(|state| {
+        let (driver, now) = (self.driver, rt::now::<E>());
+        self.mute = self.driver.look(|state| {
             let own = state.kafka().map(|it| &it.succession);
             let ends = own.and_then(|it| Some((it.taken_at?.end, it.takeover.resealed_at)));
             let Some((taken_at, resealed_at)) = ends else { return BTreeMap::new() };
@@ -200,8 +201,9 @@ impl<E: Env> LateProofs<'_, E> {
                 .filter(|it| it.broker_epoch.get() < taken_at && !it.in_controlled_shutdown);
             let unproven = inherited.filter(|it| !it.is_active() || state.is_absent(it.broker_id));
             let mute = unproven.map(|it| it.broker_id).filter(|id| {
-                !front.has_heard(*id)
-                    && front.observers.end_of(int(*id), RECENT) > Some(taken_at.max(resealed_at))
+                !driver.reach.has_heard(*id)
+                    && driver.readers.observers.end_of(int(*id), RECENT)
+                        > Some(taken_at.max(resealed_at))
             });
             mute.map(|id| (id, self.mute.get(&id).copied().unwrap_or(now))).collect()
         });
@@ -215,10 +217,11 @@ impl<E: Env> LateProofs<'_, E> {
     }
 
     async fn reseal(&mut self, fillers: u16) -> Result<(), Halt> {
-        let voters = self.turn.look(|state| Some(EncodedRecord::of(&seal_records::voters(state))));
+        let voters =
+            self.driver.look(|state| Some(EncodedRecord::of(&seal_records::voters(state))));
         let voters = voters.ok_or_else(|| "the node has no state".to_owned())?;
         let records = [
-            seal_records::filler(self.turn.front.own.id),
+            seal_records::filler(self.driver.local.own().id),
             EncodedRecord { ends_batch: true, ..voters },
         ];
         // The machine gives them their epoch.
@@ -226,6 +229,6 @@ impl<E: Env> LateProofs<'_, E> {
         tracing::info!(fillers, "appending another seal");
         self.fillers += u64::from(fillers);
         self.mute.clear();
-        self.turn.take(Switch::Reseal { records, fillers }).await
+        self.driver.take(Switch::Reseal { records, fillers }).await
     }
 }

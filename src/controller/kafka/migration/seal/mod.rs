@@ -7,16 +7,14 @@
 //!
 //! > Each former voter has read a seal, or its log is shorter than those of a majority.
 //!
+//! The [gate](super::gate) gives an unproven voter no record after a seal.
+//!
 //! | file | job |
 //! |---|---|
 //! | `probe` | asks a voter whether it has read the seal at the end of its log |
-//! | `limit` | gives an unproven voter no record after a seal |
 //! | `late` | proves the voters that the takeover has not reached, and appends further seals |
 
-pub(in crate::kafka) use self::limit::high_watermark;
-
 mod late;
-mod limit;
 mod probe;
 
 /// The nodes stop lengthening after this many records, and ask for the restart of a deaf voter. They

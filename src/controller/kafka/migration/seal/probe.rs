@@ -17,17 +17,17 @@ use yakt_cluster::env::Env;
 use yakt_metadata::{KafkaVoter, Uuid};
 
 use crate::kafka::migration::calls::Peer;
+use crate::kafka::migration::news::seal::Reading;
+use crate::kafka::migration::phase_driver::PhaseDriver;
 use crate::kafka::migration::seal_records::spare;
-use crate::kafka::migration::turn::Turn;
 use crate::kafka::number::int;
 use crate::kafka::protocol::quorum::{Endpoint, Leader};
 use crate::kafka::render;
-use crate::kafka::sight::seal::Reading;
 
 /// No process can listen at this port, so a deaf voter sends its credentials to no stranger.
 const MARKED_PORT: u16 = 0;
 
-impl<E: Env> Turn<'_, E> {
+impl<E: Env> PhaseDriver<'_, E> {
     /// The caller must not have probed `voter` in `epoch`. Unless the voter passes, the caller must
     /// leave that epoch, because the voter may keep the marked port or pass it on.
     pub(in crate::kafka::migration) async fn probe(
@@ -47,7 +47,7 @@ impl<E: Env> Turn<'_, E> {
     /// does not know the epoch.
     async fn ask_for_reading(&self, voter: &KafkaVoter, epoch: i32) -> Result<Reading, String> {
         let (peer, real) =
-            (&mut Peer::new(self.front, voter.addr()), render::endpoint(&self.front.own));
+            (&mut Peer::new(self.quorum, voter.addr()), render::endpoint(self.local.own()));
         // A voter on a new disk has another directory.
         let voter = &KafkaVoter { directory: Uuid::nil(), ..voter.clone() };
         let marked = Endpoint { port: MARKED_PORT, ..real.clone() };
@@ -70,7 +70,7 @@ impl<E: Env> Turn<'_, E> {
         endpoints: Vec<Endpoint>,
     ) -> Result<(String, u16), String> {
         let (leader, named) = peer.begin_epoch(voter, epoch, endpoints).await?;
-        let follows = leader == Leader { id: int(self.front.own.id), epoch };
+        let follows = leader == Leader { id: int(self.local.own().id), epoch };
         let named = named.filter(|_| follows).map(|it| (it.host, it.port));
         named.ok_or_else(|| format!("controller {} has left the epoch {epoch}", voter.id))
     }
