@@ -1,22 +1,28 @@
-//! Copies the state of a running cluster.
+//! Copies of the state: backups of a running cluster, and the snapshots that shorten the log.
 
+use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use yakt_base::machine::Timestamp;
 use yakt_base::machine::examination::StateFlaw;
-use yakt_base::machine::{Timestamp, Version};
 
-use super::any_state::AnyImage;
-use super::error::{BackupError, ReadError};
+use super::error::{BackupError, ReadError, SnapshotError};
 use super::member::Member;
-use super::read::Consistency;
+use super::read::{Consistency, Reads};
+use super::setup::BACKUPS_MAX;
 use super::timing::REQUEST_DEADLINE;
 use crate::env::{Env, rt};
-use crate::raft::backup::{Header, Prepared, Sink};
+use crate::raft::backup::{Prepared, Sink};
 
 /// The encoder of a streamed backup is at most this many pieces ahead of the download.
 const PIECES_AHEAD: usize = 16;
+
+/// Pause between two checks for a finished snapshot.
+const CHECK_PAUSE: Duration = Duration::from_millis(50);
 
 /// A backup on its way to a caller.
 pub(crate) enum Download {
@@ -25,7 +31,7 @@ pub(crate) enum Download {
     Streamed(u64, mpsc::Receiver<Bytes>),
 }
 
-/// The bytes of a backup. They count towards [`BACKUPS_MAX`](super::BACKUPS_MAX) until they are dropped.
+/// The bytes of a backup. They count towards [`BACKUPS_MAX`] until they are dropped.
 struct Held {
     bytes: Vec<u8>,
     _permit: OwnedSemaphorePermit,
@@ -41,47 +47,56 @@ impl AsRef<[u8]> for Held {
     }
 }
 
-impl<E: Env> Member<E> {
+/// The backups and the snapshots that this node makes.
+pub(super) struct Backups<E: Env> {
+    member: Arc<Member<E>>,
+    reads: Arc<Reads<E>>,
+    /// One permit for each backup that may be in memory.
+    permits: Arc<Semaphore>,
+}
+
+impl<E: Env> Backups<E> {
+    pub(super) fn new(member: &Arc<Member<E>>, reads: &Arc<Reads<E>>) -> Self {
+        Self {
+            member: member.clone(),
+            reads: reads.clone(),
+            permits: Arc::new(Semaphore::new(BACKUPS_MAX)),
+        }
+    }
+
+    pub(super) fn permit(&self) -> Result<OwnedSemaphorePermit, BackupError> {
+        Arc::clone(&self.permits).try_acquire_owned().map_err(|_| BackupError::Busy)
+    }
+
     /// See [`Node::backup`](super::Node::backup). The result is whole unless the caller `may_stream`.
     pub(super) async fn backup(&self, may_stream: bool) -> Result<Download, BackupError> {
-        let permit = Arc::clone(&self.shared.backups).try_acquire_owned();
-        let permit = permit.map_err(|_| BackupError::Busy)?;
+        let permit = self.permit()?;
+        self.member.check_serving()?;
         // The time in the backup should be recent, also in an idle cluster.
-        let read = self.serving()?.read_at(
+        let read = self.reads.read_at(
             Consistency::Linearizable,
             REQUEST_DEADLINE,
             Timestamp::ZERO,
             &|_, _| true,
         );
-        let image = self.shown(read.await?)?;
-        if let Some(flaw @ StateFlaw::Clone { .. }) = &self.log.health().faults().flaw {
+        let image = self.member.shown(read.await?)?;
+        if let Some(flaw @ StateFlaw::Clone { .. }) = &self.member.log.health().faults().flaw {
             return Err(BackupError::Failed(flaw.to_string()));
         }
-        let header = self.backup_header(&*image).ok_or(ReadError::Starting)?;
+        let header = self.member.backup_header(&*image).ok_or(ReadError::Starting)?;
         // Only reading the state back shows whether a known flaw has gone.
-        let may_stream = may_stream && self.log.health().faults().flaw.is_none();
+        let may_stream = may_stream && self.member.log.health().faults().flaw.is_none();
         let encode = image.state().backup(header, may_stream);
         drop(image);
-        let prepared = self.setup.env.blocking(encode).await;
+        let prepared = self.member.setup.env.blocking(encode).await;
         let prepared = prepared.map_err(|error| BackupError::Failed(error.to_string()))?;
         let prepared = prepared.map_err(|flaw| {
-            self.log.health().note_flaw(Some(flaw.clone()));
+            self.member.log.health().note_flaw(Some(flaw.clone()));
             BackupError::Failed(flaw.to_string())
         })?;
         Ok(match prepared {
             Prepared::Whole(bytes) => Download::Whole(held(bytes, permit)),
             Prepared::Streamed(len, write) => Download::Streamed(len, self.stream(write, permit)),
-        })
-    }
-
-    /// `None` before the first entry.
-    pub(super) fn backup_header(&self, image: &AnyImage<E>) -> Option<Header> {
-        Some(Header {
-            cluster: self.identity.cluster,
-            last: image.applied()?,
-            members: image.membership().membership().clone(),
-            safeguards: (image.state().active().version.format >= Version::FORMAT_SECURED)
-                .then(|| self.setup.protection.in_force(image.state().tokens().checks())),
         })
     }
 
@@ -105,12 +120,42 @@ impl<E: Env> Member<E> {
                 }
             })
         };
-        let env = self.setup.env.clone();
+        let env = self.member.setup.env.clone();
         rt::detach::<E>(async move {
             if let Err(reason) = env.blocking(work).await.map_err(|it| it.to_string()).flatten() {
                 tracing::warn!(%reason, "a backup was cut off");
             }
         });
         pieces
+    }
+
+    /// Takes a snapshot whenever one is due.
+    pub(super) async fn take_due_snapshots(&self) -> Infallible {
+        let mut due = self.member.snapshot_due.clone();
+        // The sender is gone when Raft has ended, and then the node stops.
+        while due.changed().await.is_ok() {
+            // Raft ignores this trigger while it takes a snapshot. A later entry signals again.
+            drop(self.member.raft.trigger().snapshot().await);
+        }
+        std::future::pending().await
+    }
+
+    /// See [`Node::take_snapshot`](super::Node::take_snapshot).
+    pub(super) async fn take_snapshot(&self) -> Result<(), SnapshotError> {
+        let goal = self.member.images.borrow().applied();
+        let taken = async {
+            while self.member.raft.metrics().borrow_watched().snapshot < goal {
+                let faults = self.member.log.health().faults().clone();
+                if faults.halt.is_some() || faults.flaw.is_some() {
+                    return Err(SnapshotError::MachineFault);
+                }
+                // Raft ignores this trigger while it takes an older snapshot. An error means that
+                // Raft has ended, and then the node stops.
+                drop(self.member.raft.trigger().snapshot().await);
+                rt::sleep::<E>(CHECK_PAUSE).await;
+            }
+            Ok(())
+        };
+        rt::timeout::<E, _>(REQUEST_DEADLINE, taken).await.ok_or(SnapshotError::Unknown)?
     }
 }

@@ -10,7 +10,6 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use yakt_base::machine::Version;
 use yakt_base::machine::command::Label;
 use yakt_base::machine::evidence::{Evidence, EvidenceChange, EvidenceKind};
 use yakt_base::program_name::PROGRAM;
@@ -54,92 +53,77 @@ impl<E: Env, M: yakt_base::machine::Machine> super::Node<E, M> {
             return Err(DismissError::Unknown(node));
         }
         let _request = self.parts.setup.take_request().ok_or(ReadError::Stopping)?;
-        let member = self.member().ok_or(ReadError::Starting)?;
+        let writes = &self.started().ok_or(ReadError::Starting)?.writes;
         let open = known.open().filter(|it| it.node == node && !only_validates);
         let changes = open.map(|it| Label::Evidence(EvidenceChange::Dismiss(it)).encode());
-        let changing = changes.map(|it| member.change_library_state(it, deadline));
+        let changing = changes.map(|it| writes.change_library_state(it, deadline));
         futures_util::future::try_join_all(changing.collect::<Vec<_>>()).await?;
         Ok(())
     }
 }
 
-impl<E: Env> Member<E> {
-    /// Whether `command` has evidence, although the active format has none. The cluster may have
-    /// returned to a time before its upgrade.
-    pub(super) fn is_early_evidence(&self, command: &[u8]) -> bool {
-        matches!(Label::of(command), Some(Label::Evidence(_))) && !self.stores_evidence()
-    }
+fn own_evidence<E: Env>(member: &Member<E>, kind: EvidenceKind, index: u64) -> Evidence {
+    Evidence { kind, node: member.id(), directory: member.identity.directory, index }
+}
 
-    fn stores_evidence(&self) -> bool {
-        self.active_version().format >= Version::FORMAT_EVIDENCE
-    }
-
-    fn own_evidence(&self, kind: EvidenceKind, index: u64) -> Evidence {
-        Evidence { kind, node: self.id(), directory: self.identity.directory, index }
-    }
-
-    /// Tells the cluster that this node has another history. Raft has stopped.
-    pub(super) async fn report_loss(&self) {
-        let index = self.log.committed().map_or(0, |id| id.index);
-        let evidence = self.own_evidence(EvidenceKind::Loss, index);
-        let reporting = async {
-            while !self.send_evidence(evidence).await {
-                rt::sleep::<E>(PERIODIC_PAUSE).await;
-            }
-        };
-        if rt::timeout::<E, _>(self.stretch(REPORT_LIMIT), reporting).await.is_none() {
-            tracing::warn!("the cluster has not stored this node's report of a loss");
+/// Tells the cluster that this node has another history. Raft has stopped.
+pub(super) async fn report_loss<E: Env>(member: &Member<E>) {
+    let index = member.log.committed().map_or(0, |id| id.index);
+    let evidence = own_evidence(member, EvidenceKind::Loss, index);
+    let reporting = async {
+        while !send_evidence(member, evidence).await {
+            rt::sleep::<E>(PERIODIC_PAUSE).await;
         }
+    };
+    if member.timeout(REPORT_LIMIT, reporting).await.is_none() {
+        tracing::warn!("the cluster has not stored this node's report of a loss");
     }
+}
 
-    /// Tells the cluster if this node has led since it last agreed with a majority. It differs at
-    /// `index`.
-    pub(super) async fn report_differing_leader(&self, index: u64) {
-        let evidence = self.own_evidence(EvidenceKind::DifferingLeader, index);
-        let has_led = {
-            let findings = self.shared.findings.lock();
-            findings.led > findings.agreed
-        };
-        let is_stored = self.images.borrow().state().evidence().all().any(|it| it == evidence);
-        if has_led && !is_stored && self.stores_evidence() {
-            self.send_evidence(evidence).await;
-        }
-    }
+/// Tells the cluster that this node has led since it last agreed with a majority. It differs at
+/// `index`.
+pub(super) async fn report_differing_leader<E: Env>(member: &Member<E>, index: u64) {
+    let evidence = own_evidence(member, EvidenceKind::DifferingLeader, index);
 
-    /// Proposes `evidence` to every other member, because a witness may not know the leader. Returns
-    /// whether it is stored.
-    async fn send_evidence(&self, evidence: Evidence) -> bool {
-        let command = Label::Evidence(EvidenceChange::Add(evidence)).encode();
-        let calls = self.other_members().into_iter().map(|(node, peer)| {
-            let request = Request::Propose { command: Some(command.clone()), key: None };
-            let channel = self.network.control(node, &peer);
-            async move { channel.call(request, channel.stretch(TICK_LIMIT)).await }
-        });
-        let answers = join_all(calls.collect::<Vec<_>>()).await;
-        answers.iter().any(|answer| matches!(answer, Ok(Response::Applied(_))))
+    let is_stored = member.images.borrow().state().evidence().all().any(|it| it == evidence);
+    if !is_stored && member.stores_evidence() {
+        send_evidence(member, evidence).await;
     }
+}
 
-    pub(super) fn open_evidence(&self) -> Vec<Evidence> {
-        self.images.borrow().state().evidence().open().collect()
-    }
+/// Proposes `evidence` to every other member, because a witness may not know the leader. Returns
+/// whether it is stored.
+async fn send_evidence<E: Env>(member: &Member<E>, evidence: Evidence) -> bool {
+    let command = Label::Evidence(EvidenceChange::Add(evidence)).encode();
+    let calls = member.other_members().into_iter().map(|(node, peer)| {
+        let request = Request::Propose { command: Some(command.clone()), key: None };
+        let channel = member.network.control(node, &peer);
+        async move { channel.call(request, channel.stretch(TICK_LIMIT)).await }
+    });
+    let answers = join_all(calls.collect::<Vec<_>>()).await;
+    answers.iter().any(|answer| matches!(answer, Ok(Response::Applied(_))))
+}
 
-    /// One sentence for each evidence that is not dismissed.
-    pub(super) fn evidence_problems(&self) -> Vec<String> {
-        let describe = |Evidence { kind, node, index, .. }| match kind {
-            EvidenceKind::Loss => format!(
-                "the cluster may have lost acknowledged writes: node {node} has another history, up \
-                 to index {index}, so other nodes have returned to older copies of their \
-                 directories. Keep the directory of node {node}, which may be the only right one. \
-                 Stop all nodes and run `{PROGRAM} recover` on it, or accept the loss with \
-                 `{PROGRAM} dismiss --node {node}`"
-            ),
-            EvidenceKind::DifferingLeader => format!(
-                "node {node} has led shortly before its state differed at index {index}, so clients \
-                 may have wrong results. {}. Then run `{PROGRAM} dismiss --node {node}`, unless you \
-                 have recovered",
-                self.warning_of_difference().as_deref().unwrap_or("Correct these results")
-            ),
-        };
-        self.open_evidence().into_iter().map(describe).collect()
-    }
+pub(super) fn open_evidence<E: Env>(member: &Member<E>) -> Vec<Evidence> {
+    member.images.borrow().state().evidence().open().collect()
+}
+
+/// One sentence for each evidence that is not dismissed.
+pub(super) fn evidence_problems<E: Env>(member: &Member<E>) -> Vec<String> {
+    let describe = |Evidence { kind, node, index, .. }| match kind {
+        EvidenceKind::Loss => format!(
+            "the cluster may have lost acknowledged writes: node {node} has another history, up \
+             to index {index}, so other nodes have returned to older copies of their \
+             directories. Keep the directory of node {node}, which may be the only right one. \
+             Stop all nodes and run `{PROGRAM} recover` on it, or accept the loss with \
+             `{PROGRAM} dismiss --node {node}`"
+        ),
+        EvidenceKind::DifferingLeader => format!(
+            "node {node} has led shortly before its state differed at index {index}, so clients \
+             may have wrong results. {}. Then run `{PROGRAM} dismiss --node {node}`, unless you \
+             have recovered",
+            member.warning_of_difference().as_deref().unwrap_or("Correct these results")
+        ),
+    };
+    open_evidence(member).into_iter().map(describe).collect()
 }

@@ -8,6 +8,8 @@ use parking_lot::Mutex;
 use yakt_base::machine::{Machine, Replicated};
 
 use super::any_state::{AnyState, typed};
+use super::evidence::open_evidence;
+use super::guards::Guards;
 use super::member::Member;
 use super::{ClusterStatus, MemberStatus, Node};
 use crate::env::Env;
@@ -48,7 +50,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         let state = image.as_ref().map_or(&*empty, |image| image.state());
         let applied = image.as_ref().and_then(|it| it.applied()).map_or(0, |last| last.index);
         let applied = applied.min(self.member().map_or(0, Member::machine_applied));
-        let (bytes, objects) = self.member().map(|it| it.sizes(state)).unwrap_or_default();
+        let (bytes, objects) = self.member().map(|it| it.findings.sizes(state)).unwrap_or_default();
         let mut to = Scrape::new(status.leader == Some(status.node));
         to.gauge("yakt_ready", "Whether /readyz answers 200", u32::from(is_ready));
         to.gauge("yakt_raft_applied_index", "Index of the last applied log entry", applied);
@@ -69,15 +71,15 @@ impl<E: Env, M: Machine> Node<E, M> {
             to.gauge("yakt_disk_total_bytes", "Size of that disk", signed(space.total_bytes));
         }
         self.add_process(&mut to);
-        Member::add_machine_metrics(self.member(), &mut to);
+        Guards::add_machine_metrics(self.started().map(|it| &*it.guards), &mut to);
         let help =
             "Reports of a loss or of a leader that differed, which no operator has dismissed";
-        to.gauge("yakt_witnesses", help, self.member().map_or(0, |it| it.open_evidence().len()));
+        to.gauge("yakt_witnesses", help, self.member().map_or(0, |it| open_evidence(it).len()));
         let sources = self.parts.sources.lock().clone();
         let state = if self.withholds() { &*empty } else { state };
         for source in sources {
             match self.member() {
-                Some(member) => member.measured(|| source(&mut to, state)),
+                Some(member) => member.findings.measured(|| source(&mut to, state)),
                 None => source(&mut to, state),
             }
         }
@@ -96,7 +98,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         to.gauge("yakt_raft_voters", "Members whose vote counts", voters);
         let help = "Elections in the whole cluster, with or without a winner";
         to.counter("yakt_raft_elections", help, status.term);
-        let changes = self.member().map_or(0, |it| it.shared.leaders_seen.load(Ordering::Relaxed));
+        let changes = self.started().map_or(0, |it| it.leaders_seen.load(Ordering::Relaxed));
         to.counter("yakt_raft_leader_changes", "New leaders that this process has seen", changes);
         let peers = status.nodes.iter().filter(|member| member.id != status.node);
         let label = |peer: &MemberStatus| vec![("peer", peer.id.to_string())];

@@ -17,31 +17,24 @@
 //! # The code
 //!
 //! Before a node has opened its directory, it is only a `Setup`: an environment and settings.
-//! Afterwards it is a `Member`, with an identity, a log and a Raft instance. [`Node`] looks up its
-//! `Member` for each call. All work is done by methods of `Member`, one file for each subject:
+//! Afterwards it is a `StartedNode`, which [`Node`] looks up for each call. That type composes the
+//! subjects (see `started`). Each subject owns its state, and calls only those that follow it here:
 //!
-//! | file | subject |
-//! |---|---|
-//! | `start`, `run` | the life of a node |
-//! | `machine_type`, `any_state` | the machine, for code that does not know its type |
-//! | `drain`, `requests` | a clean stop, and the requests that it waits for |
-//! | `propose`, `gathering`, `read` | requests of clients |
-//! | `quota`, `ledger` | the limit on the size of the state |
-//! | `periodic` | regular work, most of it the leader's |
-//! | `leadership/` | the leader, the proof of its leadership, stalled leaders, handover |
-//! | `membership/`, `rivalry` | founding, joining, moving and removal of nodes; other clusters with the same data |
-//! | `clock` | cluster time, and leaders with wrong clocks |
-//! | `peers` | reachability and names of the other members |
-//! | `versions/`, `outlook` | the versions of the members, and upgrades |
-//! | `snapshot`, `backup` | copies of the state |
-//! | `guards/`, `findings` | bugs in the machine: unreadable states, differences between nodes, panics |
-//! | `evidence` | members report a loss or a leader that differed, and operators dismiss that |
-//! | `companion` | files that a service keeps beside the state |
-//! | `protection/`, `safeguards` | which ports may be open, and what the cluster remembers of its security |
-//! | `tokens`, `warrant` | the tokens of HTTP clients, and the right to make a change |
-//! | `status`, `status_updates`, `readiness`, `problems`, `metrics` | the condition of the node and its cluster |
-//! | `report`, `rare_events`, `timeline/`, `log_lines` | the node's part of a report, and its rare events |
-//! | `timing` | durations that depend on each other |
+//! | type | module | subject |
+//! |---|---|---|
+//! | `StartedNode` | `run`, `periodic`, `operator`, `leader_service` | work that spans several subjects |
+//! | `TimelineKeeper`, `ClusterView` | `timeline/`, `status` | rare events, and the status of the cluster |
+//! | `Upgrades` | `versions/` | the activation of a later version |
+//! | `Guards` | `guards/` | bugs in the machine: unreadable states, differences between nodes, panics |
+//! | `Rivals`, `OwnMembership`, `MemberChanges` | `membership/` | other clusters with the same data; joining, moving and removal of nodes |
+//! | `SafeguardKeeper` | `safeguards` | what the cluster remembers of its security |
+//! | `Proposals`, `Backups` | `propose`, `backup` | a caller's command, and copies of the state |
+//! | `Reads` | `read` | a caller's read |
+//! | `Writes` | `writes/` | the way of a command into the log, and the quota |
+//! | `ReadBarrier` | `barrier` | the wait for all committed entries |
+//! | `Leadership` | `leadership/`, `clock` | the proof of leadership, cluster time, stalled leaders, handover |
+//! | `VersionReports` | `version_reports` | the versions that the members support |
+//! | `Member` | `member`, `findings` | identity, Raft, log, network and applied state |
 
 use std::marker::PhantomData;
 use std::sync::{Arc, OnceLock};
@@ -54,54 +47,69 @@ use yakt_base::machine::{IdempotencyKey, Machine, Timestamp, Version};
 
 use crate::env::{Env, rt};
 
+/// Declares a subject: `struct Name(handles to lower subjects) { own state }`. All fields are
+/// private. `Name::new` takes the handles in their order, and gives the state its default.
+macro_rules! subject {
+    (
+        $(#[$doc:meta])* struct $name:ident($($handle:ident: $lower:ident),*)
+        { $($(#[$field_doc:meta])* $field:ident: $state:ty,)* }
+    ) => {
+        $(#[$doc])*
+        pub(super) struct $name<E: $crate::env::Env> {
+            $($handle: std::sync::Arc<$lower<E>>,)*
+            $($(#[$field_doc])* $field: $state,)*
+        }
+
+        impl<E: $crate::env::Env> $name<E> {
+            pub(super) fn new($($handle: &std::sync::Arc<$lower<E>>),*) -> std::sync::Arc<Self> {
+                Self { $($handle: $handle.clone(),)* $($field: Default::default(),)* }.into()
+            }
+        }
+    };
+}
+
 mod any_state;
 pub(crate) mod attribution;
 mod backup;
+mod barrier;
 mod clock;
 mod coalesce;
-mod companion;
-mod drain;
 mod elections;
 mod error;
 mod evidence;
 pub mod findings;
-mod gathering;
 pub mod guards;
+mod leader_service;
 pub mod leadership;
-mod ledger;
 mod log_lines;
 mod machine_type;
 mod member;
 mod membership;
 mod metrics;
+mod operator;
 mod options;
-mod outlook;
-mod peers;
 mod periodic;
 mod problems;
 mod propose;
 pub mod protection;
-mod quota;
 mod rare_events;
 mod read;
-mod readiness;
 mod report;
-mod requests;
-mod rivalry;
 mod run;
 mod safeguards;
 mod service;
 pub mod setup;
-mod snapshot;
 mod start;
+mod started;
 mod status;
-mod status_updates;
 pub mod timeline;
 mod timing;
 #[cfg(feature = "http")]
 pub(crate) mod tokens;
+mod version_reports;
 mod versions;
 pub mod warrant;
+mod writes;
 
 pub use crate::raft::config::RaftOptions;
 pub use crate::raft::{
@@ -126,11 +134,12 @@ pub use rare_events::{NodeEvent, TimedEvent};
 pub use read::Consistency;
 pub(crate) use report::StoredId;
 pub use report::{NodeReport, ReportedSettings, STORED_BYTES_MAX, StoredData};
-use requests::InProgress;
+
 use service::ServiceSlot;
 pub use service::{LeaderService, ServiceFuture};
 pub use setup::PROPOSALS_MAX;
-use setup::Setup;
+use setup::{InProgress, Setup};
+use started::StartedNode;
 pub use status::{ClusterStatus, MemberStatus, PendingUpgrade, Role};
 pub(crate) use status::{LogStatus, NodeStatus};
 use timing::RETRY_PAUSE;
@@ -175,7 +184,7 @@ pub type AnyNode<E> = Node<E, AnyMachine>;
 struct NodeParts<E: Env> {
     setup: Arc<Setup<E>>,
     /// Set once, when the directory is open and the cluster is known.
-    member: OnceLock<Member<E>>,
+    started: OnceLock<Arc<StartedNode<E>>>,
     service: ServiceSlot<E>,
     sources: metrics::Sources,
     /// The state of the layer above, which serves HTTP.
@@ -197,7 +206,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         let setup = Arc::new(Setup::new(env, options, Box::<TypeOf<M>>::default()));
         let parts = NodeParts {
             setup,
-            member: OnceLock::new(),
+            started: OnceLock::new(),
             service: Arc::default(),
             sources: metrics::Sources::default(),
             #[cfg(feature = "http")]
@@ -309,8 +318,12 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// The started node, or `None` before it has opened its directory.
+    fn started(&self) -> Option<&Arc<StartedNode<E>>> {
+        self.parts.started.get()
+    }
+
     fn member(&self) -> Option<&Member<E>> {
-        self.parts.member.get()
+        self.started().map(|started| &*started.member)
     }
 
     /// Counts a read as in progress. A stale read needs no running node.
@@ -324,10 +337,10 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// Waits until the node has opened its directory, or until `deadline`.
-    async fn started(&self, deadline: rt::Instant<E>) -> Option<&Member<E>> {
+    async fn until_started(&self, deadline: rt::Instant<E>) -> Option<&StartedNode<E>> {
         loop {
-            if let Some(member) = self.member() {
-                return Some(member);
+            if let Some(started) = self.started() {
+                return Some(started);
             }
             let left = deadline - rt::now::<E>().min(deadline);
             if left.is_zero() {
@@ -360,12 +373,13 @@ impl<E: Env, M: Machine> Node<E, M> {
         let _request = self.parts.setup.take_request().ok_or(ProposeError::Stopping)?;
         let _permit = self.parts.setup.proposal_permit()?;
         let deadline = rt::now::<E>() + limit;
-        let member = self.started(deadline).await.ok_or(ProposeError::NoLeader)?;
+        let proposals =
+            &self.until_started(deadline).await.ok_or(ProposeError::NoLeader)?.proposals;
         let command =
-            member.encode(&|active| encode_command::<M>(command, active), deadline).await?;
-        let command = member.attribute::<M>(command, deadline).await?;
-        let applied = member.submit(Some(command), key, deadline).await?;
-        member.output::<M>(&applied)
+            proposals.encode(&|active| encode_command::<M>(command, active), deadline).await?;
+        let command = proposals.attribute::<M>(command, deadline).await?;
+        let applied = proposals.submit(command, key, deadline).await?;
+        proposals.output::<M>(&applied)
     }
 
     /// The replicated state, as recent as `consistency` requires.
@@ -387,9 +401,10 @@ impl<E: Env, M: Machine> Node<E, M> {
         limit: Duration,
     ) -> BoxFuture<'_, Result<AnyImageRef<E>, ReadError>> {
         Box::pin(async move {
-            let member = self.member().ok_or(ReadError::Starting)?;
+            let started = self.started().ok_or(ReadError::Starting)?;
             let _request = self.take_read(consistency)?;
-            member.shown(member.serving()?.read(consistency, limit).await?)
+            started.member.check_serving()?;
+            started.member.shown(started.reads.read(consistency, limit).await?)
         })
     }
 
@@ -442,9 +457,10 @@ impl<E: Env, M: Machine> Node<E, M> {
         agree: &'a (dyn Fn(Timestamp, Timestamp) -> bool + Sync),
     ) -> BoxFuture<'a, Result<AnyImageRef<E>, ReadError>> {
         Box::pin(async move {
-            let member = self.member().ok_or(ReadError::Starting)?;
+            let started = self.started().ok_or(ReadError::Starting)?;
             let _request = self.take_read(consistency)?;
-            member.shown(member.serving()?.read_at(consistency, limit, earlier, agree).await?)
+            started.member.check_serving()?;
+            started.member.shown(started.reads.read_at(consistency, limit, earlier, agree).await?)
         })
     }
 
@@ -499,7 +515,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// [stretch](crate::raft::config::RaftOptions::stretch).
     pub async fn remove_member(&self, node: NodeId) -> Result<(), MemberError> {
         let _request = self.parts.setup.take_request().ok_or(MemberError::NoLeader)?;
-        self.member().ok_or(MemberError::Starting)?.remove_member(node).await
+        self.started().ok_or(MemberError::Starting)?.remove_member(node).await
     }
 
     /// Makes the [non-voter](NodeOptions::non_voter) `node` a voter. It must answer the leader, and
@@ -511,17 +527,18 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// [stretch](crate::raft::config::RaftOptions::stretch).
     pub async fn promote_member(&self, node: NodeId) -> Result<(), MemberError> {
         let _request = self.parts.setup.take_request().ok_or(MemberError::NoLeader)?;
-        self.member().ok_or(MemberError::Starting)?.promote_member(node).await
+        self.started().ok_or(MemberError::Starting)?.promote_member(node).await
     }
 
     /// The members, after every change that was acknowledged before the call.
     #[cfg(feature = "http")]
     pub(crate) async fn current_members(&self) -> Result<Vec<MemberStatus>, ReadError> {
         let deadline = rt::now::<E>() + REQUEST_DEADLINE;
-        let member = self.member().ok_or(ReadError::Starting)?;
+        let started = self.started().ok_or(ReadError::Starting)?;
         let _request = self.take_read(Consistency::Linearizable)?;
-        let image = Box::pin(member.read(Consistency::Linearizable, REQUEST_DEADLINE)).await?;
-        let shown = member.until_shown(image.membership());
+        let image =
+            Box::pin(started.reads.read(Consistency::Linearizable, REQUEST_DEADLINE)).await?;
+        let shown = started.member.until_shown(image.membership());
         let left = deadline - rt::now::<E>().min(deadline);
         rt::timeout::<E, _>(left, shown).await.ok_or(ReadError::NoLeader)?;
         Ok(self.status().nodes)
@@ -536,7 +553,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// [stretch](crate::raft::config::RaftOptions::stretch).
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), MemberError> {
         let _request = self.parts.setup.take_request().ok_or(MemberError::NoLeader)?;
-        self.member().ok_or(MemberError::Starting)?.transfer_leader(to).await
+        self.started().ok_or(MemberError::Starting)?.transfer_leader(to).await
     }
 
     /// Activates the newest version that the members' programs support, and returns the active
@@ -549,13 +566,13 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// [stretch](crate::raft::config::RaftOptions::stretch).
     pub async fn upgrade(&self) -> Result<Version, UpgradeError> {
         let _request = self.parts.setup.take_request().ok_or(UpgradeError::NoLeader)?;
-        Box::pin(self.member().ok_or(UpgradeError::Starting)?.upgrade()).await
+        Box::pin(self.started().ok_or(UpgradeError::Starting)?.upgrade()).await
     }
 
     /// The reason why a member's hold would refuse an [upgrade](Self::upgrade).
     #[cfg(feature = "http")]
     pub(crate) async fn upgrade_hold(&self) -> Option<String> {
-        Box::pin(self.member()?.present_hold()).await.map(|hold| hold.to_string())
+        Box::pin(self.started()?.upgrades.present_hold()).await
     }
 
     /// A backup with every change that was acknowledged before the call. Works on every node, and
@@ -573,7 +590,7 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     /// Like [`backup`](Self::backup). If the caller `may_stream`, a large backup comes in pieces.
     pub(crate) async fn download_backup(&self, may_stream: bool) -> Result<Download, BackupError> {
-        self.member().ok_or(ReadError::Starting)?.backup(may_stream).await
+        self.started().ok_or(ReadError::Starting)?.backups.backup(may_stream).await
     }
 
     /// Takes a snapshot of everything that this node has applied at the time of the call. Raft then
@@ -585,7 +602,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// See [`SnapshotError`]. The call ends within [`REQUEST_DEADLINE`].
     pub async fn take_snapshot(&self) -> Result<(), SnapshotError> {
-        self.member().ok_or(SnapshotError::Starting)?.take_snapshot().await
+        self.started().ok_or(SnapshotError::Starting)?.backups.take_snapshot().await
     }
 }
 
@@ -594,14 +611,14 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// The cluster, as this node knows it.
     #[must_use]
     pub fn status(&self) -> ClusterStatus {
-        self.member().map_or_else(|| ClusterStatus::starting(self.id()), Member::status)
+        self.started().map_or_else(|| ClusterStatus::starting(self.id()), |it| it.view.status())
     }
 
     /// The log of this node, and the counters of its work. All are 0 before the node has opened its
     /// directory.
     #[must_use]
     pub(crate) fn log_status(&self) -> LogStatus {
-        self.member().map(Member::log_status).unwrap_or_default()
+        self.started().map(|it| it.view.log_status()).unwrap_or_default()
     }
 
     /// Whether this node is a member, knows a live leader, has applied all entries that it knows to

@@ -1,7 +1,7 @@
 //! The conditions of a node that need an operator, although the node may still serve.
 //!
 //! Each problem is one sentence with its remedy, and ends by itself when its cause is gone.
-//! A warning has the same form, but is only advice: nothing has failed yet. `readiness` has the
+//! A warning has the same form, but is only advice: nothing has failed yet. `check_ready` has the
 //! reasons for which a node does not serve.
 
 use std::sync::atomic::Ordering;
@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use yakt_base::machine::Machine;
 
-use super::clock::wall;
+use super::evidence::evidence_problems;
 use super::member::Member;
 use super::setup::Setup;
-use super::timing::{CLOCK_LEAD_MAX, REQUEST_DEADLINE};
+use super::timing::REQUEST_DEADLINE;
 use super::{ClusterStatus, Node};
 use crate::env::{DiskSpace, Env, rt};
 
@@ -44,14 +44,14 @@ impl<E: Env, M: Machine> Node<E, M> {
     #[doc(hidden)]
     pub fn problems(&self) -> Vec<String> {
         let mut problems = Vec::new();
-        if let Some(member) = self.member() {
-            problems.extend(member.floor_problem());
-            problems.extend(member.full_quota());
-            problems.extend(member.machine_problems());
-            problems.extend(member.evidence_problems());
-            problems.extend(member.slow_disk());
-            problems.extend(member.wrong_clocks());
-            problems.extend(member.rivals.problem());
+        if let Some(started) = self.started() {
+            problems.extend(started.member.floor_problem());
+            problems.extend(full_quota(&started.member));
+            problems.extend(started.guards.machine_problems());
+            problems.extend(evidence_problems(&started.member));
+            problems.extend(slow_disk(&started.member));
+            problems.extend(started.leadership.wrong_clocks());
+            problems.extend(started.rivals.problem());
         }
         problems.extend(self.transport().problems());
         if let Some(of_kafka) = self.kafka_transport().get() {
@@ -67,8 +67,8 @@ impl<E: Env, M: Machine> Node<E, M> {
     #[doc(hidden)]
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = self.parts.setup.warnings();
-        warnings.extend(self.member().and_then(Member::upgrade_warning));
-        warnings.extend(self.member().and_then(Member::saved_warning));
+        warnings.extend(self.started().and_then(|it| it.upgrades.upgrade_warning()));
+        warnings.extend(self.started().and_then(|it| it.guards.saved_warning()));
         warnings.extend(self.security_warnings());
         warnings
     }
@@ -76,11 +76,10 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// `status` with the problems and the warnings of this node, and the next upgrade. Only an admin gets
     /// the errors and panics of the service's own code, which may contain its secrets.
     pub(crate) fn with_problems(&self, status: ClusterStatus, is_admin: bool) -> ClusterStatus {
-        let upgrade = self.member().and_then(Member::pending_upgrade);
+        let upgrade = self.started().and_then(|it| it.upgrades.pending_upgrade());
         let mut problems = self.problems();
-        for private in
-            self.member().filter(|_| !is_admin).into_iter().flat_map(Member::private_texts)
-        {
+        let member = self.member().filter(|_| !is_admin);
+        for private in member.into_iter().flat_map(|it| it.findings.private_texts()) {
             let hide = |problem: &mut String| *problem = problem.replace(&private, PRIVATE);
             problems.iter_mut().for_each(hide);
         }
@@ -92,6 +91,65 @@ impl<E: Env, M: Machine> Node<E, M> {
         let (open, limit) = (usage.files, usage.files_max);
         (limit.saturating_sub(open) < limit / FREE_SHARE)
             .then(|| format!("{open} of {limit} file descriptors are in use; raise `ulimit -n`"))
+    }
+
+    /// Like [`serves`](Self::serves), with the reason. It names no address, because `/readyz` is
+    /// open to every caller.
+    ///
+    /// # Errors
+    ///
+    /// A sentence for operators.
+    pub(crate) async fn check_ready(&self, limit: Duration) -> Result<(), String> {
+        let (setup, member) = (&self.parts.setup, self.member());
+        let commits = match self.started() {
+            Some(started) if !setup.is_stopping() => started.reads.leader_commits(limit).await,
+            _ => None,
+        };
+        if self.withholds() {
+            return Err(super::ReadError::MachineFault.to_string());
+        }
+        if let Some(problem) = member.and_then(Member::floor_problem) {
+            return Err(problem);
+        }
+        let is_member = member.is_some_and(Member::is_member);
+        let is_recorded = member.is_some_and(Member::is_recorded);
+        if commits == Some(true) && is_member && is_recorded {
+            return Ok(());
+        }
+        let status = self.status();
+        let voters = status.nodes.iter().filter(|member| member.voter);
+        let silent = voters.clone().filter(|member| member.unreachable.is_some());
+        let silent: Vec<_> = silent.map(|member| member.id.to_string()).collect();
+        let applied =
+            member.and_then(|it| it.images.borrow().applied()).map_or(0, |last| last.index);
+        Err(match (status.leader, commits) {
+            _ if setup.is_stopping() => "this node is stopping".to_owned(),
+            _ if member.is_none() => {
+                "this node is opening its directory, or waits for a cluster; see its log".to_owned()
+            }
+            _ if !is_member => {
+                "this node is not a member of its cluster yet; see its log".to_owned()
+            }
+            (_, Some(true)) => {
+                "the cluster has not recorded this node's addresses yet; see its log".to_owned()
+            }
+            (_, Some(false)) => {
+                "the leader commits no entries; check the disks of the nodes".to_owned()
+            }
+            (None, None) if silent.is_empty() => "this node knows no leader".to_owned(),
+            (None, None) => format!(
+                "this node knows no leader; of {} voters, it cannot reach {}",
+                voters.count(),
+                silent.join(", ")
+            ),
+            (Some(_), None) if applied < status.committed => {
+                format!("this node has applied {applied} of {} entries", status.committed)
+            }
+            (Some(leader), None) => format!(
+                "within {limit:?}, node {leader} did not prove its leadership, or this node did not \
+                 catch up"
+            ),
+        })
     }
 }
 
@@ -119,51 +177,37 @@ fn nearly_full_disk(space: DiskSpace, snapshot_bytes: u64) -> Option<String> {
     })
 }
 
-impl<E: Env> Member<E> {
-    fn full_quota(&self) -> Option<String> {
-        let (size, quota) = (self.sizes(self.image().state()).0, self.setup.options.quota);
-        let room = quota.saturating_sub(size);
-        // A write that exceeds a mostly empty quota is the fault of its sender.
-        let refuses = self.setup.refused_growth.lock().is_some_and(|(growth, at)| {
-            growth > room && size >= room && rt::now::<E>() - at < REFUSAL_MEMORY
-        });
-        let condition = if refuses || room < ROOM_BYTES_MIN {
-            "full, and refuses writes"
-        } else if room < quota / FREE_SHARE {
-            "nearly full"
-        } else {
-            return None;
-        };
-        Some(format!(
-            "the quota is {condition}: the state takes {size} of {quota} bytes; delete data, or \
-             raise --quota on every node"
-        ))
-    }
+fn full_quota<E: Env>(member: &Member<E>) -> Option<String> {
+    let (size, quota) =
+        (member.findings.sizes(member.image().state()).0, member.setup.options.quota);
+    let room = quota.saturating_sub(size);
+    // A write that exceeds a mostly empty quota is the fault of its sender.
+    let refuses = member.setup.refused_growth.lock().is_some_and(|(growth, at)| {
+        growth > room && size >= room && rt::now::<E>() - at < REFUSAL_MEMORY
+    });
+    let condition = if refuses || room < ROOM_BYTES_MIN {
+        "full, and refuses writes"
+    } else if room < quota / FREE_SHARE {
+        "nearly full"
+    } else {
+        return None;
+    };
+    Some(format!(
+        "the quota is {condition}: the state takes {size} of {quota} bytes; delete data, or \
+         raise --quota on every node"
+    ))
+}
 
-    fn slow_disk(&self) -> Option<String> {
-        let pace = self.log.writer().pace();
-        let sync = pace.pending.filter(|age| *age >= HUNG_SYNC).unwrap_or(pace.usual());
-        (sync >= SLOW_SYNC).then(|| {
-            format!(
-                "slow disk: a sync takes {} ms; move --data to a faster disk, or take other load \
-                 off it",
-                sync.as_millis()
-            )
-        })
-    }
-
-    /// Only the leader knows the clocks of the others.
-    fn wrong_clocks(&self) -> Vec<String> {
-        let (members, own) = (self.last_membership(), (self.id(), wall(&self.setup.env)));
-        let voters = members.membership().get_joint_config();
-        let describe = |node| {
-            format!(
-                "the clock of node {node} differs from a majority's by more than \
-                 {CLOCK_LEAD_MAX:?}; run NTP on every node"
-            )
-        };
-        self.shared.clocks.wrong(self.term(), voters, own).into_iter().map(describe).collect()
-    }
+fn slow_disk<E: Env>(member: &Member<E>) -> Option<String> {
+    let pace = member.log.writer().pace();
+    let sync = pace.pending.filter(|age| *age >= HUNG_SYNC).unwrap_or(pace.usual());
+    (sync >= SLOW_SYNC).then(|| {
+        format!(
+            "slow disk: a sync takes {} ms; move --data to a faster disk, or take other load \
+             off it",
+            sync.as_millis()
+        )
+    })
 }
 
 #[cfg(test)]

@@ -1,44 +1,25 @@
-//! Proposing commands.
+//! A caller's command: its encoding, its earlier attempts, and its output. `writes` replicates it.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use openraft::ServerState;
-use openraft::errors::{ClientWriteError, RaftError};
 use yakt_base::caught::catch_bug;
 use yakt_base::codec::DecodeError;
+use yakt_base::machine::caller::Source;
 use yakt_base::machine::command::{self, NoOutput, Unfit};
 use yakt_base::machine::retries::EarlierAttempt;
-use yakt_base::machine::{Applied, IdempotencyKey, Machine, Outcome, Proposal, Timestamp, Version};
+use yakt_base::machine::{Applied, Floor, IdempotencyKey, Machine, Outcome, Timestamp, Version};
 
-use super::error::{ProposeError, ReadError};
-use super::ledger::Excess;
+use super::attribution::source;
+use super::error::ProposeError;
 use super::machine_type::MachineType;
 use super::member::Member;
-use super::read::Consistency;
-use super::timing::{READ_ROUND_LIMIT, RETRY_PAUSE, TICK_LIMIT};
-use super::warrant;
+use super::read::{Consistency, Reads};
+use super::timing::{PROBE_LIMIT, RETRY_PAUSE};
+use super::version_reports::VersionReports;
+use super::writes::Writes;
 use crate::env::{Env, rt};
-use crate::raft::network::CallError;
-use crate::raft::network::message::{Request, Response};
-use crate::raft::{SharedProposal, Term};
-
-/// The start of the refusal of a leader whose machine has a fault.
-const FAULT_PREFIX: &str = "machine fault: ";
-
-/// The start of the refusal of a leader that cannot decode a command, in every release.
-const UNREADABLE_PREFIX: &str = "corrupt data: ";
-
-/// The result of one attempt to propose a command.
-pub(super) enum AttemptResult {
-    Applied(Applied),
-    /// The command was not applied, and will not be: another attempt is safe.
-    NotTaken,
-    /// The leader refused the command before it entered the log.
-    Refused(ProposeError),
-    Unknown,
-}
 
 /// Encodes a command for a version of the machine.
 pub(super) type Encoder<'a> = &'a (dyn Fn(u32) -> Result<Bytes, Unfit> + Sync);
@@ -57,17 +38,12 @@ fn encode<E: Env>(
     Ok(command)
 }
 
-/// The error for a leader's refusal. `None` if another attempt may succeed.
-fn refusal(reason: &str) -> Option<ProposeError> {
-    let fault =
-        reason.strip_prefix(FAULT_PREFIX).map(|it| ProposeError::MachineFault(it.to_owned()));
-    let unknown = reason
-        .strip_prefix(UNREADABLE_PREFIX)
-        .map(|it| ProposeError::UnknownToLeader(it.to_owned()));
-    Excess::from_reason(reason).map(Into::into).or(fault).or(unknown)
+subject! {
+    /// The steps of a proposal that come before and after its write.
+    struct Proposals(member: Member, writes: Writes, reads: Reads, versions: VersionReports) {}
 }
 
-impl<E: Env> Member<E> {
+impl<E: Env> Proposals<E> {
     /// The machine's output for a command that it has `applied`.
     pub(super) fn output<M: Machine>(&self, applied: &Applied) -> Result<M::Output, ProposeError> {
         let bytes = match &applied.outcome {
@@ -92,7 +68,7 @@ impl<E: Env> Member<E> {
                 }
             },
         };
-        self.note_incident("the output of an applied command was lost", &reason);
+        self.member.findings.note_incident("the output of an applied command was lost", &reason);
         Err(ProposeError::OutputLost(reason))
     }
 
@@ -103,74 +79,103 @@ impl<E: Env> Member<E> {
         command: Encoder<'_>,
         deadline: rt::Instant<E>,
     ) -> Result<Bytes, ProposeError> {
-        if let Some(floor) = self.missing_floor() {
+        let member = &self.member;
+        if let Some(floor) = member.missing_floor() {
             Box::pin(self.until_floor(floor, deadline)).await?;
         }
-        match encode(&*self.setup.machine, command, self.active_version().machine) {
+        match encode(&*member.setup.machine, command, member.active_version().machine) {
             Err(ProposeError::TooNew { .. }) => {}
             encoded => return encoded,
         }
-        encode(&*self.setup.machine, command, self.current_version(deadline).await?.machine)
+        encode(&*member.setup.machine, command, self.reads.current_version(deadline).await?.machine)
     }
 
-    /// The active version, as the leader knows it.
-    pub(super) async fn current_version(
+    /// Waits until the cluster has reached the floor.
+    ///
+    /// # Errors
+    ///
+    /// [`ProposeError::TooOld`] as soon as an older program is known to lead.
+    async fn until_floor(
         &self,
+        floor: Floor,
         deadline: rt::Instant<E>,
-    ) -> Result<Version, ProposeError> {
-        let left = deadline - rt::now::<E>().min(deadline);
-        // A state with a recent time contains the first command of a new cluster.
-        let read =
-            Box::pin(self.read_at(Consistency::Linearizable, left, Timestamp::ZERO, &|_, _| true));
-        let image = read.await.map_err(|_| ProposeError::NoLeader)?;
-        Ok(image.state().active().version)
+    ) -> Result<(), ProposeError> {
+        while !self.reads.current_version(deadline).await?.includes(floor.version) {
+            let left = deadline - rt::now::<E>().min(deadline);
+            if rt::timeout::<E, _>(left, self.has_older_leader(floor)).await == Some(true)
+                && let Some(problem) = self.member.floor_problem()
+            {
+                return Err(ProposeError::TooOld(problem));
+            }
+            if rt::now::<E>() + RETRY_PAUSE >= deadline {
+                return Err(ProposeError::NoLeader);
+            }
+            rt::sleep::<E>(RETRY_PAUSE).await;
+        }
+        Ok(())
     }
 
-    /// Replicates an encoded command, or a tick (an entry that only advances cluster time) if
-    /// `command` is `None`. Repeats attempts until `deadline`, as long as that is safe.
+    async fn has_older_leader(&self, floor: Floor) -> bool {
+        let Some((id, peer)) = self.member.other_leader() else { return false };
+        let channel = self.member.network.control(id, &peer);
+        let versions = self.versions.probe(&peer, &channel, self.member.stretch(PROBE_LIMIT)).await;
+        versions.is_ok_and(|versions| !versions.contains(floor.version))
+    }
+
+    /// Labels `command` with its source, if the active version of `M` has callers.
+    pub(super) async fn attribute<M: Machine>(
+        &self,
+        command: Bytes,
+        deadline: rt::Instant<E>,
+    ) -> Result<Bytes, ProposeError> {
+        match M::CALLER_SINCE.zip(source::<M>()) {
+            Some((since, source)) => Box::pin(self.label(command, since, source, deadline)).await,
+            None => Ok(command),
+        }
+    }
+
+    async fn label(
+        &self,
+        command: Bytes,
+        since: u32,
+        source: Source,
+        deadline: rt::Instant<E>,
+    ) -> Result<Bytes, ProposeError> {
+        let needed = Version::with_callers(since);
+        let mut active = self.member.active_version();
+        if !active.includes(needed) {
+            active = self.reads.current_version(deadline).await?;
+        }
+        if active.includes(needed) {
+            let labelled = source.label(&command);
+            self.member.setup.machine.check(&labelled).map_err(ProposeError::Invalid)?;
+            Ok(labelled)
+        } else if active.machine >= since && source != Source::Service {
+            Err(ProposeError::FormatTooOld { needed: needed.format, active: active.format })
+        } else {
+            Ok(command)
+        }
+    }
+
+    /// Replicates an encoded command, unless `key` says that it is a retry and an earlier attempt
+    /// was applied.
     pub(super) fn submit(
         &self,
-        command: Option<Bytes>,
-        key: Option<IdempotencyKey>,
-        deadline: rt::Instant<E>,
-    ) -> BoxFuture<'_, Result<Applied, ProposeError>> {
-        Box::pin(self.attempt_until(command, key, deadline))
-    }
-
-    async fn attempt_until(
-        &self,
-        command: Option<Bytes>,
+        command: Bytes,
         mut key: Option<IdempotencyKey>,
         deadline: rt::Instant<E>,
-    ) -> Result<Applied, ProposeError> {
-        let age = key.as_mut().and_then(|key| key.retry_age.take());
-        if let (Some(command), Some(key), Some(age)) = (&command, &key, age) {
-            match Box::pin(self.earlier_attempt(command, key, age, deadline)).await? {
-                EarlierAttempt::Answered(applied) => return Ok(applied),
-                EarlierAttempt::Forgotten => return Err(ProposeError::KeyForgotten),
-                EarlierAttempt::NotApplied => {}
+    ) -> BoxFuture<'_, Result<Applied, ProposeError>> {
+        Box::pin(async move {
+            let age = key.as_mut().and_then(|key| key.retry_age.take());
+            if let (Some(key), Some(age)) = (&key, age) {
+                match Box::pin(self.earlier_attempt(&command, key, age, deadline)).await? {
+                    EarlierAttempt::Answered(applied) => return Ok(applied),
+                    EarlierAttempt::Forgotten => return Err(ProposeError::KeyForgotten),
+                    EarlierAttempt::NotApplied => {}
+                }
             }
-        }
-        let mut error = ProposeError::NoLeader;
-        loop {
-            if !self.is_warranted(deadline - rt::now::<E>().min(deadline)).await {
-                return Err(error);
-            }
-            let left = deadline - rt::now::<E>().min(deadline);
-            if left.is_zero() {
-                return Err(error);
-            }
-            match self.attempt(command.as_ref(), key.as_ref(), left).await {
-                AttemptResult::Applied(applied) => return Ok(applied),
-                // An earlier attempt may still reach the leader, when there is room again.
-                AttemptResult::Refused(_) if error == ProposeError::Unknown => return Err(error),
-                AttemptResult::Refused(error) => return Err(error),
-                AttemptResult::NotTaken => {}
-                AttemptResult::Unknown if key.is_some() => error = ProposeError::Unknown,
-                AttemptResult::Unknown => return Err(ProposeError::Unknown),
-            }
-            rt::sleep::<E>(RETRY_PAUSE.min(left)).await;
-        }
+            self.writes.attempt_until(Some(command), key, deadline).await
+        })
     }
 
     /// The fate of the attempts of the last `age` to apply `command`, as the leader knows it.
@@ -183,186 +188,11 @@ impl<E: Env> Member<E> {
     ) -> Result<EarlierAttempt, ProposeError> {
         let begun = rt::now::<E>();
         let left = deadline - begun.min(deadline);
-        let read = self.read_at(Consistency::Linearizable, left, Timestamp::ZERO, &|_, _| true);
-        let image = read.await.and_then(|it| self.shown(it)).map_err(|_| ProposeError::NoLeader)?;
+        let read =
+            self.reads.read_at(Consistency::Linearizable, left, Timestamp::ZERO, &|_, _| true);
+        let image =
+            read.await.and_then(|it| self.member.shown(it)).map_err(|_| ProposeError::NoLeader)?;
         Ok(image.state().earlier_attempt(command, key, age + (rt::now::<E>() - begun)))
-    }
-
-    /// Moves cluster time forward. Returns the new stamp, or `None` if it is unknown.
-    pub(super) async fn tick(&self) -> Option<Timestamp> {
-        let member = self.clone();
-        let round = move || {
-            let member = member.clone();
-            async move {
-                let _permit = member.setup.proposal_permit().ok()?;
-                let deadline = rt::now::<E>() + member.stretch(TICK_LIMIT);
-                let applied = member.submit(None, None, deadline).await.ok()?;
-                Some(applied.stamp)
-            }
-        };
-        self.shared.ticks.join::<E, _>(round).await
-    }
-
-    /// Replicates a command that another node has forwarded, if this node leads.
-    pub(super) async fn propose_here(
-        &self,
-        command: Option<Bytes>,
-        key: Option<IdempotencyKey>,
-        limit: Duration,
-    ) -> Response<E> {
-        let Some(_request) = self.setup.take_request() else { return Response::NotLeader(None) };
-        if let Some(Err(reason)) = command.as_ref().map(|it| self.setup.machine.check(it)) {
-            return Response::Refused(reason);
-        }
-        match self.write(command, key, None, limit).await {
-            AttemptResult::Applied(applied) => Response::Applied(applied.into()),
-            AttemptResult::NotTaken => Response::NotLeader(self.leader()),
-            AttemptResult::Refused(ProposeError::QuotaExceeded { size, growth, quota }) => {
-                Response::Refused(Excess { size, growth, quota }.to_reason())
-            }
-            AttemptResult::Refused(error) => Response::Refused(format!("{FAULT_PREFIX}{error}")),
-            AttemptResult::Unknown => Response::Unknown,
-        }
-    }
-
-    async fn attempt(
-        &self,
-        command: Option<&Bytes>,
-        key: Option<&IdempotencyKey>,
-        limit: Duration,
-    ) -> AttemptResult {
-        if command.is_some() && self.withholds() {
-            return AttemptResult::Refused(ProposeError::MachineFault(
-                ReadError::MachineFault.to_string(),
-            ));
-        }
-        match self.leader() {
-            None => AttemptResult::NotTaken,
-            Some(leader) if leader == self.id() => {
-                self.write(command.cloned(), key.cloned(), None, limit).await
-            }
-            // If a leader is silent for longer than an election takes, it has failed or cannot
-            // reach this node. A request to it would probably end with an unknown outcome.
-            Some(_) if !self.knows_live_leader() => AttemptResult::NotTaken,
-            Some(leader) => {
-                let request = Request::Propose { command: command.cloned(), key: key.cloned() };
-                match self.ask_leader(leader, request, limit).await {
-                    Ok(Response::Applied(applied)) => AttemptResult::Applied((*applied).clone()),
-                    Ok(Response::Refused(reason)) => {
-                        refusal(&reason).map_or(AttemptResult::NotTaken, AttemptResult::Refused)
-                    }
-                    Ok(Response::NotLeader(_) | Response::Unavailable(_))
-                    | Err(CallError::NotSent(_)) => AttemptResult::NotTaken,
-                    Ok(_) | Err(CallError::Lost(_) | CallError::Timeout) => AttemptResult::Unknown,
-                }
-            }
-        }
-    }
-
-    /// Asks the voters for their clock readings if this leader lacks them, for example before its
-    /// first command (see `clock`). Returns false if that fails.
-    async fn learn_clocks(&self) -> bool {
-        if self.knows_clocks() {
-            return true;
-        }
-        let member = self.clone();
-        let round = move || {
-            let member = member.clone();
-            async move {
-                // This round may serve callers that arrived during the previous one. The clocks may
-                // then be known already.
-                member.knows_clocks()
-                    || member.prove_leadership(member.stretch(READ_ROUND_LIMIT)).await.is_some()
-            }
-        };
-        self.shared.survey.join::<E, _>(round).await
-    }
-
-    /// Replicates a command, if this node leads. If `term` is given, the node must lead in that
-    /// term.
-    pub(super) async fn write(
-        &self,
-        command: Option<Bytes>,
-        key: Option<IdempotencyKey>,
-        term: Option<Term>,
-        limit: Duration,
-    ) -> AttemptResult {
-        let began = rt::now::<E>();
-        let _under_way = self.shared.gathering.join::<E>().await;
-        if self.has_no_command() {
-            let begun = rt::timeout::<E, _>(limit, Box::pin(self.begin_at_newest())).await;
-            if begun != Some(true) {
-                return AttemptResult::NotTaken;
-            }
-        }
-        let is_command = command.is_some();
-        if is_command && (self.withholds() || self.missing_floor().is_some()) {
-            return AttemptResult::NotTaken;
-        }
-        if command.as_deref().is_some_and(|it| !self.is_compared() || self.is_early_evidence(it)) {
-            return AttemptResult::NotTaken;
-        }
-        if is_command && let Err(error) = self.check_log_room() {
-            return AttemptResult::Refused(error);
-        }
-        match self.append(command, key, term, limit.saturating_sub(rt::now::<E>() - began)).await {
-            AttemptResult::Applied(_)
-                if is_command && self.log.health().faults().differs.is_some() =>
-            {
-                AttemptResult::Unknown
-            }
-            result => result,
-        }
-    }
-
-    /// Like [`write`](Self::write), but also as the first command of a new cluster.
-    pub(super) async fn append(
-        &self,
-        command: Option<Bytes>,
-        key: Option<IdempotencyKey>,
-        term: Option<Term>,
-        limit: Duration,
-    ) -> AttemptResult {
-        // After completing its own removal and restarting, a former leader still reports itself as
-        // the leader. But its Raft never answers writes. (Found by simulation: swarm, seed
-        // 8400001188.)
-        if self.roles.latest().state != ServerState::Leader {
-            return AttemptResult::NotTaken;
-        }
-        let began = rt::now::<E>();
-        if !rt::timeout::<E, _>(limit, self.learn_clocks()).await.unwrap_or_default() {
-            return AttemptResult::NotTaken;
-        }
-        if term.is_some_and(|term| term != self.term()) {
-            return AttemptResult::NotTaken;
-        }
-        let mut proposal = Proposal { clock: self.cluster_time(), key, command };
-        let ticket = match self.reserve(&mut proposal, began + limit).await {
-            Ok(ticket) => ticket,
-            Err(excess) => {
-                return excess
-                    .map_or(AttemptResult::NotTaken, |it| AttemptResult::Refused(it.into()));
-            }
-        };
-        if !warrant::permits() {
-            self.shared.ledger.lock().cancel(ticket);
-            return AttemptResult::NotTaken;
-        }
-        let write = self.raft.client_write(SharedProposal(proposal.into()));
-        let appended = rt::now::<E>();
-        match rt::timeout::<E, _>(limit.saturating_sub(appended - began), write).await {
-            Some(Ok(response)) => {
-                self.setup.timings.commit.record(rt::now::<E>() - appended);
-                self.shared.ledger.lock().settle(ticket);
-                response.data.0.map_or(AttemptResult::Unknown, AttemptResult::Applied)
-            }
-            // openraft refused the command before it entered the log.
-            Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => {
-                self.shared.ledger.lock().cancel(ticket);
-                AttemptResult::NotTaken
-            }
-            Some(Err(_)) | None => AttemptResult::Unknown,
-        }
     }
 }
 

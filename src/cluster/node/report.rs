@@ -1,6 +1,5 @@
 //! One node's part of a report. It needs no leader, and no machine that works.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -124,50 +123,48 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     /// The encoded [`StoredData`]. `None` if they exceed [`STORED_BYTES_MAX`].
     pub(crate) async fn stored_data(&self) -> Result<Option<Bytes>, BackupError> {
-        let member = self.member().ok_or(ReadError::Starting)?;
-        let permit = Arc::clone(&member.shared.backups).try_acquire_owned();
-        let permit = permit.map_err(|_| BackupError::Busy)?;
+        let started = self.started().ok_or(ReadError::Starting)?;
+        let permit = started.backups.permit()?;
         let failed = |error: std::io::Error| BackupError::Failed(error.to_string());
-        let Some(data) = member.stored_data().await.map_err(failed)? else { return Ok(None) };
+        let Some(data) = stored_data(&started.member).await.map_err(failed)? else {
+            return Ok(None);
+        };
         let bytes = self.env().blocking(move || codec::encode_versioned(&data)).await;
         Ok(Some(super::backup::held(bytes.map_err(failed)?, permit)))
     }
 }
 
-impl<E: Env> Member<E> {
-    async fn stored_data(&self) -> std::io::Result<Option<StoredData>> {
-        // The whole log says more than a snapshot, because its commands can be played again.
-        let has_whole_log =
-            self.log.purged().is_none() && self.log.bytes_from(0) <= STORED_BYTES_MAX;
-        let mut snapshot = None;
-        if !has_whole_log {
-            let saved = rt::timeout::<E, _>(SNAPSHOT_LIMIT, self.raft.get_snapshot()).await;
-            let saved =
-                saved.ok_or(std::io::ErrorKind::TimedOut)?.map_err(std::io::Error::other)?;
-            snapshot = saved.and_then(|it| Some((it.meta.last_log_id?, it.snapshot)));
-        }
-        let mut next = snapshot.as_ref().map_or(0, |(last, _)| last.index + 1);
-        let snapshot_bytes = snapshot.as_ref().map_or(0, |(_, data)| data.len());
-        if snapshot_bytes + self.log.bytes_from(next) > STORED_BYTES_MAX {
-            return Ok(None);
-        }
-        let (mut entries, end) = (Vec::new(), self.log.committed().map_or(0, |it| it.index + 1));
-        while next < end {
-            let piece = self.log.entries_in(next..end, PIECE_BYTES)?;
-            // A newer snapshot has replaced the rest.
-            if piece.first().is_none_or(|first| first.log_id.index != next) {
-                break;
-            }
-            next += piece.len() as u64;
-            entries.extend(piece.into_iter().map(StoredEntry));
-            rt::yield_now().await;
-        }
-        let snapshot = match snapshot {
-            Some((last, data)) => Some((StoredId(last), data.whole().await?)),
-            None => None,
-        };
-        Ok(Some(StoredData { cluster: self.identity.cluster, snapshot, entries }))
+async fn stored_data<E: Env>(member: &Member<E>) -> std::io::Result<Option<StoredData>> {
+    // The whole log says more than a snapshot, because its commands can be played again.
+    let has_whole_log =
+        member.log.purged().is_none() && member.log.bytes_from(0) <= STORED_BYTES_MAX;
+    let mut snapshot = None;
+    if !has_whole_log {
+        let saved = rt::timeout::<E, _>(SNAPSHOT_LIMIT, member.raft.get_snapshot()).await;
+        let saved = saved.ok_or(std::io::ErrorKind::TimedOut)?.map_err(std::io::Error::other)?;
+        snapshot = saved.and_then(|it| Some((it.meta.last_log_id?, it.snapshot)));
     }
+    let mut next = snapshot.as_ref().map_or(0, |(last, _)| last.index + 1);
+    let snapshot_bytes = snapshot.as_ref().map_or(0, |(_, data)| data.len());
+    if snapshot_bytes + member.log.bytes_from(next) > STORED_BYTES_MAX {
+        return Ok(None);
+    }
+    let (mut entries, end) = (Vec::new(), member.log.committed().map_or(0, |it| it.index + 1));
+    while next < end {
+        let piece = member.log.entries_in(next..end, PIECE_BYTES)?;
+        // A newer snapshot has replaced the rest.
+        if piece.first().is_none_or(|first| first.log_id.index != next) {
+            break;
+        }
+        next += piece.len() as u64;
+        entries.extend(piece.into_iter().map(StoredEntry));
+        rt::yield_now().await;
+    }
+    let snapshot = match snapshot {
+        Some((last, data)) => Some((StoredId(last), data.whole().await?)),
+        None => None,
+    };
+    Ok(Some(StoredData { cluster: member.identity.cluster, snapshot, entries }))
 }
 
 #[cfg(feature = "inspect")]
@@ -183,8 +180,8 @@ impl<E: Env, M: Machine> Node<E, M> {
         key: yakt_base::machine::IdempotencyKey,
     ) -> Result<(), super::ProposeError> {
         let _request = self.parts.setup.take_request().ok_or(super::ProposeError::Stopping)?;
-        let member = self.member().ok_or(super::ProposeError::NoLeader)?;
+        let started = self.started().ok_or(super::ProposeError::NoLeader)?;
         let deadline = rt::now::<E>() + super::REQUEST_DEADLINE;
-        member.submit(Some(command), Some(key), deadline).await.map(drop)
+        started.proposals.submit(command, Some(key), deadline).await.map(drop)
     }
 }

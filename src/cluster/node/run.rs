@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::future::{Future, pending};
 use std::io;
+use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::{BoxFuture, maybe_done};
 use openraft::AsyncRuntime;
@@ -10,11 +12,14 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft_rt::{Select3, Select4};
 
 use super::error::RunError;
-use super::member::Member;
 use super::membership::Applicant;
 use super::setup::Setup;
-use super::timing::{REQUEST_DEADLINE, SHUTDOWN_LIMIT};
-use super::{AnyNode, NodeParts};
+use super::started::StartedNode;
+use super::timeline::TimelineKeeper;
+use super::timing::{
+    DRAIN_LIMIT, FORMER_LEADER_LIMIT, LEADER_DRAIN_LIMIT, REQUEST_DEADLINE, SHUTDOWN_LIMIT,
+};
+use super::{AnyNode, NodeParts, evidence};
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
 use crate::raft::guard::{Breach, Guard};
@@ -51,32 +56,35 @@ impl<E: Env> AnyNode<E> {
         let Some(started) = setup.unless_stopped(setup.start(service)).await else {
             return Ok(());
         };
-        let (member, listener) = started?;
-        let Some(asked) = setup.unless_stopped(member.ask_before_serving(&listener)).await else {
-            return Ok(());
-        };
+        let (started, listener) = started?;
+        let asking = started.rivals.ask_before_serving(&listener);
+        let Some(asked) = setup.unless_stopped(asking).await else { return Ok(()) };
         asked?;
         let ports = self.posture().exposures().join(" and ");
         if !ports.is_empty() {
             tracing::warn!("strangers can use {ports}; see docs/operations/secure.md");
         }
-        assert!(self.parts.member.set(member.clone()).is_ok(), "a node runs once");
-        member.with_timeline(member.run_unrivalled(listener)).await
+        assert!(self.parts.started.set(Arc::clone(&started)).is_ok(), "a node runs once");
+        let running = started.rivals.run_unrivalled(Box::pin(started.run(listener)));
+        TimelineKeeper::new(&started.member, &started.view).with_timeline(running).await
     }
 }
 
-impl<E: Env> Member<E> {
+impl<E: Env> StartedNode<E> {
     /// Runs Raft and everything around it until the node is asked to stop, or cannot continue.
-    pub(super) async fn run(&self, listener: E::Listener) -> Result<(), RunError> {
+    async fn run(self: &Arc<Self>, listener: E::Listener) -> Result<(), RunError> {
+        let member = &self.member;
         // `maybe_done` allows the server task to be awaited twice. The task and this function wait
         // for signals on different threads, so the task may finish first.
         let mut serving = Box::pin(maybe_done(self.serve_peers(listener)));
-        self.raft.run();
-        let setup = self.setup.clone();
-        let standing =
-            self.candidacy.clone().keep(self.roles.clone(), async move { setup.halted().await });
+        member.raft.run();
+        let setup = member.setup.clone();
+        let standing = member
+            .candidacy
+            .clone()
+            .keep(member.roles.clone(), async move { setup.halted().await });
         let standing = Box::pin(until_panic(rt::spawn::<E, _>(standing)));
-        let (stopped, failed) = (Box::pin(self.setup.stopped()), Box::pin(self.failed()));
+        let (stopped, failed) = (Box::pin(member.setup.stopped()), Box::pin(self.failed()));
         let accepting = Box::pin(async {
             serving.as_mut().await;
             if matches!(serving.as_mut().output_mut(), Some(Ok(()))) {
@@ -92,26 +100,26 @@ impl<E: Env> Member<E> {
             Select4::Third(()) => Err(RunError::Task("accepting Raft connections")),
             Select4::Fourth(()) => Err(RunError::Task("deciding whether to stand for election")),
         };
-        self.setup.halt();
+        member.setup.halt();
         let shutdown = rt::timeout::<E, _>(SHUTDOWN_LIMIT, self.join_raft()).await;
         // A breach (a violation of Raft's safety, see `raft::guard`) may also have been found after
         // the request to stop.
-        let breach = self.breaches.first();
+        let breach = member.breaches.first();
         if breach.as_ref().is_some_and(Breach::is_forgotten) {
             // Mark the directory after Raft has stopped, when this node can no longer vote. If the
             // shutdown timed out, mark the directory anyway.
             self.condemn_directory().await;
         }
         if breach.as_ref().is_some_and(Breach::shows_loss) {
-            Box::pin(self.report_loss()).await;
+            Box::pin(evidence::report_loss(member)).await;
         }
-        let result = self.incompatible.get().map_or(result, |reason| Err(reason.clone().into()));
+        let result = member.incompatible.get().map_or(result, |reason| Err(reason.clone().into()));
         let result = breach.map_or(result, |breach| Err(RunError::Breach(breach)));
         serving.await;
         if result.is_ok() {
-            Box::pin(self.examine_last_state()).await;
+            Box::pin(self.guards.examine_last_state()).await;
         }
-        let closing = self.log.writer().close();
+        let closing = member.log.writer().close();
         if result.is_ok() {
             shutdown.ok_or(RunError::StoppedLate)?;
             let closed = rt::timeout::<E, _>(SHUTDOWN_LIMIT, closing).await;
@@ -124,7 +132,7 @@ impl<E: Env> Member<E> {
     /// Keeps this node from starting on its directory again. The directory lacks acknowledged
     /// entries, and a later leader would be unable to detect that.
     async fn condemn_directory(&self) {
-        let Setup { env, options, files, .. } = &*self.setup;
+        let Setup { env, options, files, .. } = &*self.member.setup;
         let marked = Box::pin(condemn(env, &options.data, files));
         let marked = rt::timeout::<E, _>(SHUTDOWN_LIMIT, marked).await;
         if let Err(error) = marked.unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into())) {
@@ -133,23 +141,23 @@ impl<E: Env> Member<E> {
     }
 
     /// Starts the task that answers other nodes.
-    fn serve_peers(&self, listener: E::Listener) -> rt::JoinHandle<E, ()> {
+    fn serve_peers(self: &Arc<Self>, listener: E::Listener) -> rt::JoinHandle<E, ()> {
         let local = server::Local {
-            node: self.id(),
-            directory: self.identity.directory,
-            cluster: self.identity.cluster,
-            heard: self.heard.clone(),
-            stop: self.setup.halting(),
-            sent: self.network.sent().clone(),
-            expected_by: self.shared.expected_by.clone(),
-            raft: self.raft.clone(),
-            candidacy: self.candidacy.clone(),
-            election: self.election.clone(),
-            guard: Guard::new(self.log.clone(), self.breaches.clone()),
-            observer: self.setup.options.observer.clone(),
+            node: self.member.id(),
+            directory: self.member.identity.directory,
+            cluster: self.member.identity.cluster,
+            heard: self.member.heard.clone(),
+            stop: self.member.setup.halting(),
+            sent: self.member.network.sent().clone(),
+            expected_by: self.membership.expected_by(),
+            raft: self.member.raft.clone(),
+            candidacy: self.member.candidacy.clone(),
+            election: self.member.election.clone(),
+            guard: Guard::new(self.member.log.clone(), self.member.breaches.clone()),
+            observer: self.member.setup.options.observer.clone(),
         };
-        let connections_max = self.setup.options.connections.raft;
-        let (setup, member) = (self.setup.clone(), self.clone());
+        let connections_max = self.member.setup.options.connections.raft;
+        let (setup, started) = (self.member.setup.clone(), Arc::clone(self));
         rt::spawn::<E, _>(async move {
             let serving = server::serve(
                 listener,
@@ -157,8 +165,8 @@ impl<E: Env> Member<E> {
                 connections_max,
                 local,
                 move |request| {
-                    let member = member.clone();
-                    async move { member.answer(request).await }
+                    let started = started.clone();
+                    async move { started.answer(request).await }
                 },
             );
             rt::race::<E, _, _>(setup.halted(), serving).await;
@@ -166,39 +174,43 @@ impl<E: Env> Member<E> {
     }
 
     /// Answers the requests of other nodes, except Raft's own messages.
-    async fn answer(&self, request: Request<E>) -> Response<E> {
+    async fn answer(self: &Arc<Self>, request: Request<E>) -> Response<E> {
         if let Some(card) = request.card() {
-            return self.answer_card(card);
+            return self.rivals.answer_card(card);
         }
         if let Some(unpacked) = NonVoterRequest::unpack(&request) {
             return NonVoterRequest::pack_answer(match unpacked {
                 NonVoterRequest::Join { node, peer, passed_on } => {
-                    self.admit(Applicant { node, peer, declines_vote: true }, passed_on).await
+                    let applicant = Applicant { node, peer, declines_vote: true };
+                    self.changes.admit(applicant, passed_on).await
                 }
                 NonVoterRequest::Promote { .. } => self.answer_operator(request).await,
             });
         }
         match request {
-            Request::Propose { command, key } => match self.answer_probe(command.as_ref()) {
+            Request::Propose { command, key } => match self.versions.answer_probe(command.as_ref())
+            {
                 Some(answer) => answer,
-                None => self.propose_here(command, key, REQUEST_DEADLINE).await,
+                None => self.writes.propose_here(command, key, REQUEST_DEADLINE).await,
             },
-            Request::ReadIndex(reader) => self.read_index_for_peer(reader).await,
-            Request::ConfirmLeader(leadership) => self.confirm_leader(leadership).await,
-            Request::Identify => Response::Cluster(self.identity.cluster),
+            Request::ReadIndex(reader) => self.barrier.read_index_for_peer(reader).await,
+            Request::ConfirmLeader(leadership) => self.leadership.confirm_leader(leadership).await,
+            Request::Identify => Response::Cluster(self.member.identity.cluster),
             Request::Join { node, peer, passed_on } => {
-                self.admit(Applicant { node, peer, declines_vote: false }, passed_on).await
+                self.changes.admit(Applicant { node, peer, declines_vote: false }, passed_on).await
             }
-            Request::Member { node, directory } => self.answer_membership(node, directory).await,
+            Request::Member { node, directory } => {
+                self.membership.answer_membership(node, directory).await
+            }
             Request::Service(request) => self.answer_for_service(request).await,
-            Request::MachineReport => self.answer_report(),
+            Request::MachineReport => self.guards.answer_report(),
             Request::Effect { applied, id } => Box::pin(self.answer_effect(applied, id)).await,
-            Request::Instance => Response::Instance(self.setup.instance),
+            Request::Instance => Response::Instance(self.member.setup.instance),
             Request::Copied { addr } => {
-                self.note_copy(&addr);
+                self.changes.note_copy(&addr);
                 Response::Done
             }
-            Request::Reach { node, peer } => self.reach(node, &peer).await,
+            Request::Reach { node, peer } => self.changes.reach(node, &peer).await,
             change @ (Request::Remove { .. }
             | Request::HandOver { .. }
             | Request::Upgrade(_)
@@ -207,36 +219,31 @@ impl<E: Env> Member<E> {
         }
     }
 
-    async fn answer_operator(&self, change: Request<E>) -> Response<E> {
-        let Some(_request) = self.setup.take_request() else { return Response::NotLeader(None) };
-        self.change_here(change).await
-    }
-
     /// Does the node's work until it cannot continue, and returns the reason.
-    async fn failed(&self) -> RunError {
-        let breach = Box::pin(self.breaches.wait());
+    async fn failed(self: &Arc<Self>) -> RunError {
+        let breach = Box::pin(self.member.breaches.wait());
         let (fatal, work) = (Box::pin(self.fatal()), Box::pin(self.work()));
-        let disk = Box::pin(self.core_log.failed());
+        let disk = Box::pin(self.member.core_log.failed());
         match E::Runtime::select4(breach, fatal, work, disk).await {
             Select4::First(breach) => RunError::Breach(breach),
             // When storage reports a breach, Raft ends too. Report the breach, which is the cause.
-            Select4::Second(error) => self.breaches.first().map_or(error, RunError::Breach),
+            Select4::Second(error) => self.member.breaches.first().map_or(error, RunError::Breach),
             Select4::Third(error) => error,
             Select4::Fourth(reason) => RunError::Fatal(reason),
         }
     }
 
     /// Keeps this node a member of its cluster, and does its regular work.
-    async fn work(&self) -> RunError {
+    async fn work(self: &Arc<Self>) -> RunError {
         let entering = Box::pin(async {
             match self.enter().await {
-                Ok(()) => self.stay().await,
+                Ok(()) => self.membership.stay().await,
                 Err(error) => error,
             }
         });
         let other_cluster = Box::pin(async {
-            let expected = Box::pin(self.expected_elsewhere());
-            match rt::race::<E, _, _>(expected, Box::pin(self.other_cluster())).await {
+            let expected = Box::pin(self.membership.expected_elsewhere());
+            match rt::race::<E, _, _>(expected, Box::pin(self.membership.other_cluster())).await {
                 Select2::First(error) | Select2::Second(error) => error,
             }
         });
@@ -249,16 +256,10 @@ impl<E: Env> Member<E> {
             }
         });
         let machine = Box::pin(async {
-            let states = Box::pin(async {
-                let (start, saves) =
-                    (Box::pin(self.compare_at_start()), Box::pin(self.save_differing_states()));
-                match E::Runtime::select3(start, saves, Box::pin(self.examine_states())).await {
-                    Select3::First(never) | Select3::Second(never) | Select3::Third(never) => never,
-                }
-            });
-            let snapshots = Box::pin(self.take_due_snapshots());
+            let states = Box::pin(self.guards.watch_states());
+            let snapshots = Box::pin(self.backups.take_due_snapshots());
             let (sizes, faults) =
-                (Box::pin(self.measure_growth()), Box::pin(self.contain_faults()));
+                (Box::pin(self.guards.measure_growth()), Box::pin(self.guards.contain_faults()));
             match E::Runtime::select4(snapshots, states, sizes, faults).await {
                 Select4::First(never) | Select4::Second(never) | Select4::Third(never) => {
                     match never {}
@@ -276,37 +277,38 @@ impl<E: Env> Member<E> {
         let fatal = |error: &dyn std::fmt::Display| RunError::Fatal(error.to_string());
         // The node that created the cluster may have crashed after claiming its directory, but
         // before writing its first log entry.
-        if self.identity.founder
-            && !self.raft.is_initialized().await.map_err(|error| fatal(&error))?
+        if self.member.identity.founder
+            && !self.member.raft.is_initialized().await.map_err(|error| fatal(&error))?
         {
-            let members = BTreeMap::from([(self.id(), self.own_peer())]);
-            self.raft.initialize(members).await.map_err(|error| fatal(&error))?;
+            let members = BTreeMap::from([(self.member.id(), self.member.own_peer())]);
+            self.member.raft.initialize(members).await.map_err(|error| fatal(&error))?;
         }
-        self.join_as_original().await?;
-        if self.setup.options.non_voter && !self.own_peer().began_as_non_voter() {
+        self.membership.join_as_original().await?;
+        if self.member.setup.options.non_voter && !self.member.own_peer().began_as_non_voter() {
             tracing::warn!("--non-voter has no effect, because this data directory is a voter's");
         }
         // The next read, write or request to join repeats this, if it fails. Without the limit, a
         // node that is removed meanwhile would wait for entries, and never learn of its removal.
-        rt::timeout::<E, _>(self.stretch(REQUEST_DEADLINE), self.begin_at_newest()).await;
+        self.member.timeout(REQUEST_DEADLINE, self.writes.begin_at_newest()).await;
         Ok(())
     }
 
     /// Waits until Raft has ended, and returns the reason.
     async fn fatal(&self) -> RunError {
-        let mut roles = self.roles.clone();
+        let mut roles = self.member.roles.clone();
         loop {
             let vote = roles.latest().vote;
-            let now = u64::try_from(self.setup.env.wall_clock().as_micros()).unwrap_or(u64::MAX);
+            let now =
+                u64::try_from(self.member.setup.env.wall_clock().as_micros()).unwrap_or(u64::MAX);
             let (leader, now) = (vote.leader_id, yakt_base::machine::Timestamp::from_micros(now));
-            self.setup.elections.note(leader.term, leader.voted_for, vote.committed, now);
+            self.member.setup.elections.note(leader.term, leader.voted_for, vote.committed, now);
             if roles.changed().await.is_err() {
                 break;
             }
         }
         // Raft has ended already, so this returns immediately.
         self.join_raft().await;
-        let why = self.raft.metrics().borrow_watched().running_state.clone().err();
+        let why = self.member.raft.metrics().borrow_watched().running_state.clone().err();
         RunError::Fatal(
             why.map_or_else(|| "no reason was recorded".to_owned(), |why| why.to_string()),
         )
@@ -315,8 +317,32 @@ impl<E: Env> Member<E> {
     /// Stops Raft if it still runs, and waits for its end in a separate task. That task continues
     /// even if the caller of this function is dropped.
     async fn join_raft(&self) {
-        let raft = self.raft.clone();
+        let raft = self.member.raft.clone();
         drop(rt::spawn::<E, _>(async move { raft.shutdown().await }).await);
+    }
+
+    /// Finishes the requests in progress, and hands over the leadership if this node leads.
+    ///
+    /// Raft and the connections to the peers keep running meanwhile. A follower needs them for
+    /// answers and committed entries, and a leader needs them to answer its followers.
+    async fn drain(&self) {
+        let began = rt::now::<E>();
+        // The whole cluster takes no writes while a leader waits, so it waits only briefly.
+        self.finish_requests(if self.member.leads() { LEADER_DRAIN_LIMIT } else { DRAIN_LIMIT })
+            .await;
+        if self.member.leads() {
+            self.leadership.hand_over().await;
+            if !self.member.leads() {
+                // A follower may have sent a write before it heard of the new leader. If the
+                // connection closed now, the outcome of that write would be unknown.
+                rt::sleep::<E>(self.member.stretch(FORMER_LEADER_LIMIT)).await;
+            }
+        }
+        self.finish_requests(DRAIN_LIMIT.saturating_sub(rt::now::<E>() - began)).await;
+    }
+
+    async fn finish_requests(&self, limit: Duration) {
+        rt::timeout::<E, _>(limit, self.member.setup.requests.finished()).await;
     }
 }
 

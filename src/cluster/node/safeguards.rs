@@ -9,15 +9,16 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use yakt_base::machine::command::encode_tokens;
 use yakt_base::machine::tokens::{CERTIFICATES_MAX, Checks, TokenChange, Tokens};
-use yakt_base::machine::{IdempotencyKey, Machine, Version};
+use yakt_base::machine::{Machine, Version};
 use yakt_base::program_name::PROGRAM;
 
-use super::member::{AnyImageRef, Member};
+use super::member::Member;
 use super::protection::{Posture, Protection, SignIn};
+use super::read::Reads;
 use super::timing::REQUEST_DEADLINE;
+use super::writes::Writes;
 use super::{Node, ProposeError};
 use crate::env::{Env, rt};
 use crate::raft::storage::{OpenError, Safeguards};
@@ -26,9 +27,14 @@ use crate::transport::Transport;
 /// Largest number of revoked certificates in one command.
 const REVOCATIONS_PER_COMMAND: usize = 1_000;
 
-impl<E: Env> Member<E> {
+subject! {
+    /// Copies the facts about security between this node's directory and the log.
+    struct SafeguardKeeper(member: Member, writes: Writes, reads: Reads) {}
+}
+
+impl<E: Env> SafeguardKeeper<E> {
     fn checks(&self) -> Checks {
-        self.images.borrow().state().tokens().checks()
+        self.member.images.borrow().state().tokens().checks()
     }
 
     /// Makes `change`, whose format must be active. Returns the tokens afterwards.
@@ -37,27 +43,13 @@ impl<E: Env> Member<E> {
         change: &TokenChange,
         deadline: rt::Instant<E>,
     ) -> Result<Tokens, ProposeError> {
-        let image = self.change_library_state(encode_tokens(change), deadline).await?;
+        let image = self.writes.change_library_state(encode_tokens(change), deadline).await?;
         Ok(image.state().tokens().clone())
-    }
-
-    /// Proposes a `command` of the library that can be repeated. Returns the state afterwards.
-    pub(super) async fn change_library_state(
-        &self,
-        command: Bytes,
-        deadline: rt::Instant<E>,
-    ) -> Result<AnyImageRef<E>, ProposeError> {
-        // A key allows retries. The state does not remember it, because the change can be repeated.
-        let key = IdempotencyKey::new("token".to_owned(), 0).ok();
-        let stamp = self.submit(Some(command), key, deadline).await?.stamp;
-        let applied = self.wait_for(|image| image.state().last_stamp() >= stamp);
-        let image = rt::timeout::<E, _>(deadline - rt::now::<E>().min(deadline), applied).await;
-        image.flatten().ok_or(ProposeError::Unknown)
     }
 
     /// Whether the log lacks a fact that only the directory has.
     fn has_own_safeguards(&self) -> bool {
-        let own = self.setup.protection.safeguards();
+        let own = self.member.setup.protection.safeguards();
         own.suspends_tokens || own.checks > self.checks()
     }
 
@@ -69,11 +61,12 @@ impl<E: Env> Member<E> {
         if !self.has_own_safeguards() {
             return Ok(());
         }
-        let protection = &self.setup.protection;
+        let protection = &self.member.setup.protection;
         let mut stored = protection.stored.lock().await;
-        let (own, format) = (protection.safeguards(), self.current_version(deadline).await?.format);
+        let (own, format) =
+            (protection.safeguards(), self.reads.current_version(deadline).await?.format);
         let (tokens, is_stored) =
-            (self.image().state().tokens().clone(), format >= Version::FORMAT_SECURED);
+            (self.member.image().state().tokens().clone(), format >= Version::FORMAT_SECURED);
         let mut changes = Vec::new();
         if own.checks > tokens.checks() && is_stored {
             changes.push(TokenChange::Enforce(own.checks));
@@ -89,7 +82,7 @@ impl<E: Env> Member<E> {
         // Otherwise a restart would suspend the tokens that an operator has resumed meanwhile.
         if let Some((saved, saver)) = stored.as_mut().filter(|_| own.suspends_tokens) {
             let done = Safeguards { suspends_tokens: false, ..*saved };
-            saver.save(&self.setup.env, done).await.map_err(|error| {
+            saver.save(&self.member.setup.env, done).await.map_err(|error| {
                 tracing::error!(%error, "cannot note in the directory that its tokens are suspended");
                 ProposeError::NoLeader
             })?;
@@ -101,14 +94,14 @@ impl<E: Env> Member<E> {
 
     /// Like [`replicate_safeguards`](Self::replicate_safeguards). Returns whether the log has them.
     pub(super) async fn has_replicated_safeguards(&self) -> bool {
-        let deadline = rt::now::<E>() + self.stretch(REQUEST_DEADLINE);
+        let deadline = rt::now::<E>() + self.member.stretch(REQUEST_DEADLINE);
         !self.has_own_safeguards() || Box::pin(self.replicate_safeguards(deadline)).await.is_ok()
     }
 
     /// Refuses the certificates that the state has as revoked. Returns those that it lacks.
     pub(super) fn exchange_revocations(&self) -> Vec<[u8; 32]> {
-        let known = Arc::clone(self.images.borrow().state().tokens().revoked_certificates());
-        let mut new = self.setup.transport.exchange_revocations(&known);
+        let known = Arc::clone(self.member.images.borrow().state().tokens().revoked_certificates());
+        let mut new = self.member.setup.transport.exchange_revocations(&known);
         new.truncate(REVOCATIONS_PER_COMMAND.min(CERTIFICATES_MAX.saturating_sub(known.len())));
         new
     }
@@ -117,25 +110,25 @@ impl<E: Env> Member<E> {
     /// remembers nothing, so that its operator can take them back.
     pub(super) async fn keep_safeguards(&self) -> Result<(), OpenError> {
         let revoked = self.exchange_revocations();
-        let is_stored = || self.active_version().format >= Version::FORMAT_SECURED;
-        if !revoked.is_empty() && self.is_ready() && is_stored() {
-            let deadline = rt::now::<E>() + self.stretch(REQUEST_DEADLINE);
+        let is_stored = || self.member.active_version().format >= Version::FORMAT_SECURED;
+        if !revoked.is_empty() && self.member.is_ready() && is_stored() {
+            let deadline = rt::now::<E>() + self.member.stretch(REQUEST_DEADLINE);
             let change = TokenChange::RevokeCertificates(revoked);
             if let Err(error) = self.change_tokens(&change, deadline).await {
                 tracing::debug!(%error, "the next round shares the revocations");
             }
         }
-        if self.is_ready() && self.has_replicated_safeguards().await {
-            self.setup.protection.remember(&self.setup.env, self.checks()).await?;
+        if self.member.is_ready() && self.has_replicated_safeguards().await {
+            self.member.setup.protection.remember(&self.member.setup.env, self.checks()).await?;
         }
         Ok(())
     }
 
     /// Whether this node has applied its own admission.
     fn knows_checks(&self) -> bool {
-        let image = self.images.borrow();
-        let own = image.membership().membership().get_node(&self.id());
-        own.is_some_and(|peer| peer.directory == self.identity.directory)
+        let image = self.member.images.borrow();
+        let own = image.membership().membership().get_node(&self.member.id());
+        own.is_some_and(|peer| peer.directory == self.member.identity.directory)
     }
 }
 
@@ -148,7 +141,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// The security of this node now.
     #[doc(hidden)]
     pub fn posture(&self) -> Posture {
-        self.protection().with(self.member().map_or(Checks::None, Member::checks))
+        self.protection().with(self.started().map_or(Checks::None, |it| it.safeguards.checks()))
     }
 
     pub(crate) fn sign_in(&self) -> SignIn {
@@ -157,7 +150,7 @@ impl<E: Env, M: Machine> Node<E, M> {
             SignIn::Required
         } else if !own.leaves_sign_in_to_cluster() {
             SignIn::Off
-        } else if own.is_wary() && !self.member().is_some_and(Member::knows_checks) {
+        } else if own.is_wary() && !self.started().is_some_and(|it| it.safeguards.knows_checks()) {
             SignIn::Undecided
         } else if self.posture().authenticates() {
             SignIn::Required
@@ -186,7 +179,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         let unchecked = unchecked.into_iter().flatten().collect::<Vec<_>>().join(", and ");
         if posture.raft_tls.is_some()
             && !unchecked.is_empty()
-            && self.member().is_some_and(Member::knows_checks)
+            && self.started().is_some_and(|it| it.safeguards.knows_checks())
         {
             all.push(format!("{unchecked}; see `{PROGRAM} enforce --dry-run`"));
         }

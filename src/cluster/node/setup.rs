@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
 use uuid::Uuid;
 use yakt_base::machine::{Floor, Version, Versions};
 
@@ -13,7 +14,6 @@ use super::error::{ProposeError, RunError};
 use super::machine_type::MachineType;
 use super::options::NodeOptions;
 use super::protection::Protection;
-use super::requests::{InProgress, Requests};
 use crate::env::rt::{self, Select2};
 use crate::env::{Env, Listener};
 use crate::quiet::Quiet;
@@ -190,6 +190,39 @@ impl<E: Env> Setup<E> {
         match rt::race::<E, _, _>(self.stopped(), work).await {
             Select2::First(()) => None,
             Select2::Second(output) => Some(output),
+        }
+    }
+}
+
+/// The requests in progress on one node.
+#[derive(Debug, Default)]
+pub(super) struct Requests {
+    count: AtomicUsize,
+    last_ended: Notify,
+}
+
+/// A request is in progress until this is dropped.
+#[derive(Debug)]
+pub(super) struct InProgress<'a>(&'a Requests);
+
+impl Requests {
+    fn begin(&self) -> InProgress<'_> {
+        self.count.fetch_add(1, Ordering::SeqCst);
+        InProgress(self)
+    }
+
+    /// Waits until no request is in progress. Only one task may wait at a time.
+    pub(super) async fn finished(&self) {
+        while self.count.load(Ordering::SeqCst) > 0 {
+            self.last_ended.notified().await;
+        }
+    }
+}
+
+impl Drop for InProgress<'_> {
+    fn drop(&mut self) {
+        if self.0.count.fetch_sub(1, Ordering::SeqCst) == 1 {
+            self.0.last_ended.notify_one();
         }
     }
 }

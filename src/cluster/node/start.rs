@@ -3,17 +3,19 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use tokio::sync::watch;
 use uuid::Uuid;
 use yakt_base::machine::Version;
 use yakt_base::machine::tokens::Checks;
 
 use super::error::RunError;
+use super::findings::Findings;
 use super::machine_type::{MachineParts, StartedMachine};
-use super::member::{Member, MemberParts, TaskState};
+use super::member::Member;
 use super::options::NodeOptions;
-use super::rivalry::Rivals;
 use super::service::ServiceSlot;
 use super::setup::Setup;
+use super::started::StartedNode;
 use crate::env::{Env, rt};
 use crate::raft::candidacy::Candidacy;
 use crate::raft::config::raft_config;
@@ -30,7 +32,7 @@ impl<E: Env> Setup<E> {
     pub(super) async fn start(
         self: &Arc<Self>,
         service: &ServiceSlot<E>,
-    ) -> Result<(Member<E>, E::Listener), RunError> {
+    ) -> Result<(Arc<StartedNode<E>>, E::Listener), RunError> {
         let (env, options) = (self.env.clone(), &self.options);
         let supported = self.supported();
         let floor = self.machine.floor().map(|floor| floor.version);
@@ -66,9 +68,11 @@ impl<E: Env> Setup<E> {
         if known.is_none() {
             self.claim(&mut store, identity).await?;
         }
-        let member = self.build(store, identity, service).await?;
-        member.exchange_revocations();
-        Ok((member, listener))
+        let origin = store.origin();
+        let member = self.build(store, identity).await?;
+        let started = Arc::new(StartedNode::new(member, origin, Arc::clone(service)));
+        started.safeguards.exchange_revocations();
+        Ok((started, listener))
     }
 
     /// See [`Node::init`](super::Node::init).
@@ -160,12 +164,11 @@ impl<E: Env> Setup<E> {
         self: &Arc<Self>,
         store: Store<E>,
         identity: Identity,
-        service: &ServiceSlot<E>,
     ) -> Result<Member<E>, RunError> {
         let options = &self.options;
         let observer = || options.observer.clone();
         let page_bytes = options.raft.snapshot_page_bytes();
-        let rivals = Rivals::new(store.origin());
+
         let (log, snapshots) = store.into_parts(observer(), page_bytes).await?;
         let breaches = log.breaches().clone();
         let StartedMachine { state_machine, images, snapshot_due, incompatible, companion } =
@@ -192,12 +195,13 @@ impl<E: Env> Setup<E> {
         let election = Election::new(options.id, raft.clone(), candidacy.clone(), network.clone());
         let election = Arc::new(election);
         core_log.attach(&election);
-        let parts = MemberParts {
+        Ok(Member {
             setup: Arc::clone(self),
             candidacy,
             core_log,
             election,
             roles: Roles::new(raft.server_metrics()),
+            findings: Findings::new(Arc::clone(log.health()), self.timings.clone()),
             identity,
             raft,
             log,
@@ -207,11 +211,9 @@ impl<E: Env> Setup<E> {
             heard: LeaderHeard::default(),
             breaches,
             incompatible,
-            rivals,
-            shared: TaskState::default(),
-            service: Arc::clone(service),
+            started: rt::now::<E>(),
+            is_compared: watch::Sender::new(false),
             companion,
-        };
-        Ok(parts.into())
+        })
     }
 }

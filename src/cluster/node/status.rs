@@ -1,19 +1,29 @@
 //! The status of a node and its cluster, as the node knows it.
 
+use std::time::Duration;
+
+use futures_util::{Stream, stream};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{LogId, LogIdOptionExt, Membership, RaftMetrics, ServerState};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
-use yakt_base::machine::{Timestamp, Version, Versions};
+use yakt_base::machine::{Machine, Timestamp, Version, Versions};
 
+use super::Node;
 use super::member::Member;
 use super::timing::RETRY_PAUSE;
-use crate::env::{Env, rt};
+use super::version_reports::VersionReports;
+use crate::env::Env;
+use crate::env::rt::{self, Select2};
 use crate::raft::network::health::Unreachable;
 use crate::raft::{Counter, NodeId, Peer, Term, TypeConfig};
 
 /// The release of this library.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// Longest pause between two updates. Regular updates let an observer notice a broken connection
+/// soon.
+const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The cluster, as one node knows it. `/cluster` answers with this.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -231,25 +241,30 @@ pub(crate) struct LogStatus {
     pub sent: Counter,
 }
 
-impl<E: Env> Member<E> {
+subject! {
+    /// Describes the cluster as this node knows it.
+    struct ClusterView(member: Member, versions: VersionReports) {}
+}
+
+impl<E: Env> ClusterView<E> {
     /// See [`Node::status`](super::Node::status).
     pub(super) fn status(&self) -> ClusterStatus {
-        self.status_by(&self.raft.metrics().borrow_watched())
+        self.status_by(&self.member.raft.metrics().borrow_watched())
     }
 
     /// See [`Node::status_updates`](super::Node::status_updates).
     pub(super) fn node_status(&self) -> NodeStatus {
-        let metrics = self.raft.metrics();
+        let metrics = self.member.raft.metrics();
         let metrics = metrics.borrow_watched();
         let cluster = self.status_by(&metrics);
         let (applied, first) = {
-            let image = self.images.borrow();
+            let image = self.member.images.borrow();
             (image.applied(), image.state().first_stamp_in(metrics.current_term))
         };
         NodeStatus {
             leader_since: first.filter(|_| cluster.leader.is_some()),
             voted_for: Some(metrics.vote.leader_id.voted_for).filter(|_| metrics.current_term > 0),
-            applied: applied.index().unwrap_or(0).min(self.machine_applied()),
+            applied: applied.index().unwrap_or(0).min(self.member.machine_applied()),
             snapshot: metrics.snapshot.index().unwrap_or(0),
             version: VERSION.to_owned(),
             cluster,
@@ -258,16 +273,16 @@ impl<E: Env> Member<E> {
 
     fn status_by(&self, metrics: &RaftMetrics<TypeConfig<E>>) -> ClusterStatus {
         let membership = metrics.membership_config.membership();
-        let leader = self.live_leader(metrics);
+        let leader = self.member.live_leader(metrics);
         let nodes = membership.nodes().map(|(&id, peer)| {
             let voter = votes(membership, id);
             let role = match metrics.state {
-                ServerState::Candidate if id == self.id() => Role::Candidate,
+                ServerState::Candidate if id == self.member.id() => Role::Candidate,
                 _ if leader == Some(id) => Role::Leader,
                 _ if voter => Role::Follower,
                 _ => Role::Learner,
             };
-            let matched = if id == self.id() {
+            let matched = if id == self.member.id() {
                 metrics.last_log_index
             } else {
                 let replication = metrics.replication.as_ref();
@@ -280,79 +295,112 @@ impl<E: Env> Member<E> {
                 role,
                 voter,
                 matched,
-                unreachable: self.network.health().unreachable(id),
-                versions: self.reported(peer),
+                unreachable: self.member.network.health().unreachable(id),
+                versions: self.versions.reported(peer),
                 non_voter: is_non_voter(membership, id),
             }
         });
         // openraft publishes its metrics at the end of a round, in which it may apply entries and
         // then wait for the disk. So the applied state can be newer than the metrics.
         let (applied, active) = {
-            let image = self.images.borrow();
+            let image = self.member.images.borrow();
             (image.applied(), image.state().position().map(|_| image.state().active()))
         };
         let committed = metrics.local_committed.max(applied);
         ClusterStatus {
-            cluster_id: Some(self.identity.cluster),
-            node: self.id(),
+            cluster_id: Some(self.member.identity.cluster),
+            node: self.member.id(),
             leader,
             term: metrics.current_term,
             committed: committed.index().unwrap_or(0),
             nodes: nodes.collect(),
             active_version: active.map(|active| active.version),
             permanent_id: active
-                .map(|active| active.permanent_id().unwrap_or(self.identity.cluster)),
+                .map(|active| active.permanent_id().unwrap_or(self.member.identity.cluster)),
             problems: Vec::new(),
             warnings: Vec::new(),
             upgrade: None,
         }
     }
 
-    /// Waits until the status shows `applied`, or a later membership. Raft publishes a membership
-    /// only at the end of a round, in which it may wait for the disk.
-    pub(super) async fn until_shown(&self, applied: &crate::raft::Membership) {
-        while self.last_membership().log_id() < applied.log_id() {
-            rt::sleep::<E>(RETRY_PAUSE).await;
-        }
-    }
-
-    /// See [`Node::is_ready`](super::Node::is_ready).
-    pub(super) fn is_ready(&self) -> bool {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let member = metrics.membership_config.membership().get_node(&self.id()).is_some();
-        let known = metrics.cluster_committed.max(metrics.local_committed);
-        let applied = self.images.borrow().applied();
-        let up_to_date =
-            applied.is_some() && applied >= known && self.is_compared() && !self.withholds();
-        !self.setup.is_stopping() && member && self.live_leader(&metrics).is_some() && up_to_date
-    }
-
-    /// Whether the last membership in this node's log contains the node.
-    pub(super) fn is_member(&self) -> bool {
-        let metrics = self.raft.metrics();
-        metrics.borrow_watched().membership_config.membership().get_node(&self.id()).is_some()
-    }
-
-    /// Whether the applied membership has this node's present addresses. Until then, commands and
-    /// clients that learn the members cannot reach the node.
-    pub(super) fn is_recorded(&self) -> bool {
-        self.images.borrow().membership().membership().get_node(&self.id())
-            == Some(&self.own_peer())
-    }
-
     /// See [`Node::log_status`](super::Node::log_status).
     pub(super) fn log_status(&self) -> LogStatus {
-        let metrics = self.raft.metrics();
+        let metrics = self.member.raft.metrics();
         let metrics = metrics.borrow_watched();
         LogStatus {
             last: metrics.last_log_index.unwrap_or(0),
             snapshot: metrics.snapshot.index().unwrap_or(0),
             purged: metrics.purged.index().unwrap_or(0),
-            written: self.log.writer().written_records().clone(),
-            sent: self.network.sent().clone(),
+            written: self.member.log.writer().written_records().clone(),
+            sent: self.member.network.sent().clone(),
         }
     }
+}
+
+/// The status of a node as a stream, for observers of elections.
+impl<E: Env, M: Machine> Node<E, M> {
+    /// The status of this node: now, after each step of an election, after each change of members,
+    /// and otherwise every second. The stream ends when the node stops. `is_admin` says that the
+    /// reader may see the errors of the service's code.
+    #[doc(hidden)]
+    pub fn status_updates(
+        &self,
+        is_admin: bool,
+    ) -> impl Stream<Item = NodeStatus> + Send + use<E, M> {
+        stream::unfold((self.clone(), None), move |(node, last)| async move {
+            let mut status = match last {
+                None => node.node_status(),
+                Some(last) => node.status_after(&last).await?,
+            };
+            status.cluster = node.with_problems(status.cluster, is_admin);
+            Some((status.clone(), (node, Some(status))))
+        })
+    }
+
+    fn node_status(&self) -> NodeStatus {
+        self.started().map_or_else(|| NodeStatus::starting(self.id()), |it| it.view.node_status())
+    }
+
+    async fn status_after(&self, last: &NodeStatus) -> Option<NodeStatus> {
+        let due = rt::now::<E>() + UPDATE_INTERVAL;
+        let mut raft = self.member().map(|member| member.roles.clone());
+        loop {
+            // `raft` subscribed before this status is read, so no later change is missed.
+            let (status, now) = (self.node_status(), rt::now::<E>());
+            if now >= due || differ(&status, last) {
+                return Some(status);
+            }
+            // Poll often while there is no live leader. A starting node has no Raft to watch, and
+            // Raft does not signal when a silent leader is heard again.
+            let pause = if status.cluster.leader.is_none() { RETRY_PAUSE } else { due - now };
+            let Some(raft) = &mut raft else {
+                if self.parts.setup.is_stopping() {
+                    return None;
+                }
+                rt::sleep::<E>(pause).await;
+                continue;
+            };
+            if let Select2::First(Err(_)) =
+                rt::race::<E, _, _>(raft.changed(), rt::sleep::<E>(pause)).await
+            {
+                // Raft has stopped.
+                return None;
+            }
+        }
+    }
+}
+
+/// Whether two statuses differ in term, vote, leader or members.
+fn differ(one: &NodeStatus, other: &NodeStatus) -> bool {
+    let election =
+        |status: &NodeStatus| (status.cluster.term, status.voted_for, status.cluster.leader);
+    let same = |(one, other): (&MemberStatus, &MemberStatus)| {
+        (one.id, one.role, one.voter, &one.raft, &one.http)
+            == (other.id, other.role, other.voter, &other.raft, &other.http)
+    };
+    election(one) != election(other)
+        || one.cluster.nodes.len() != other.cluster.nodes.len()
+        || !one.cluster.nodes.iter().zip(&other.cluster.nodes).all(same)
 }
 
 /// Whether `node` is a lasting non-voter in `members`.

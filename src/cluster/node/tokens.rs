@@ -238,7 +238,8 @@ impl<E: Env, M: Machine> Node<E, M> {
             return Ok(());
         }
         let _request = self.parts.setup.take_request().ok_or(ProposeError::Stopping)?;
-        self.member().ok_or(ProposeError::NoLeader)?.change_tokens(&change, deadline).await?;
+        let started = self.started().ok_or(ProposeError::NoLeader)?;
+        started.safeguards.change_tokens(&change, deadline).await?;
         Ok(())
     }
 
@@ -250,11 +251,11 @@ impl<E: Env, M: Machine> Node<E, M> {
         deadline: rt::Instant<E>,
     ) -> Result<Option<Token>, TokenError> {
         let _request = self.parts.setup.take_request().ok_or(ProposeError::Stopping)?;
-        let member = self.member().ok_or(ProposeError::NoLeader)?;
-        check_format(change, member.active_version())?;
+        let started = self.started().ok_or(ProposeError::NoLeader)?;
+        check_format(change, started.member.active_version())?;
         // A suspension that came later would undo the change.
-        member.replicate_safeguards(deadline).await?;
-        Ok(member.change_tokens(change, deadline).await?.get(digest))
+        started.safeguards.replicate_safeguards(deadline).await?;
+        Ok(started.safeguards.change_tokens(change, deadline).await?.get(digest))
     }
 
     /// The token with `digest`, by this node's own state.
@@ -278,14 +279,14 @@ impl<E: Env, M: Machine> Node<E, M> {
         digest: &Digest,
         is_change: bool,
     ) -> Result<(), ReadError> {
-        let member = self.member().ok_or(ReadError::Starting)?;
+        let barrier = &self.started().ok_or(ReadError::Starting)?.barrier;
         match self.known_token(digest) {
             Err(TokenRefusal::Unknown | TokenRefusal::Suspended(_)) => {}
-            Ok(_) if is_change && !member.is_confirmed() => {}
+            Ok(_) if is_change && !barrier.is_confirmed() => {}
             _ => return Ok(()),
         }
         let _request = self.parts.setup.take_request().ok_or(ReadError::Stopping)?;
-        let confirming = rt::timeout::<E, _>(REQUEST_DEADLINE, member.confirm_credentials());
+        let confirming = rt::timeout::<E, _>(REQUEST_DEADLINE, barrier.confirm_credentials());
         Box::pin(confirming).await.ok_or(ReadError::NoLeader)?;
         Ok(())
     }

@@ -14,10 +14,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::member::Member;
-use super::timing::RETRY_PAUSE;
-use crate::env::{Env, rt};
-
 /// The time for which a linearizable read confirms a node's credentials.
 pub(super) const CONFIRMATION: Duration = Duration::from_millis(500);
 
@@ -80,6 +76,11 @@ pub fn has_ended() -> bool {
     current().is_some_and(|it| !it.holds())
 }
 
+/// Whether the warrant of the present request reads the replicated state.
+pub(super) fn is_replicated() -> bool {
+    current().is_some_and(|it| it.is_replicated)
+}
+
 /// Whether the present request, if there is one, may make a change now, by the node's own state.
 pub(super) fn permits() -> bool {
     current().is_none_or(|it| {
@@ -87,38 +88,4 @@ pub(super) fn permits() -> bool {
         it.is_used.fetch_or(is_valid, Ordering::Relaxed);
         is_valid
     })
-}
-
-impl<E: Env> Member<E> {
-    /// Like [`permits`], by a confirmed state. False if there is none within `limit`.
-    pub(super) async fn is_warranted(&self, limit: Duration) -> bool {
-        let may_be_stale = current().is_some_and(|it| it.is_replicated)
-            && self.leading_term().is_none()
-            && !self.is_confirmed();
-        if may_be_stale
-            && Box::pin(rt::timeout::<E, _>(limit, self.confirm_credentials())).await.is_none()
-        {
-            return false;
-        }
-        permits()
-    }
-
-    pub(super) fn is_confirmed(&self) -> bool {
-        let confirmed = *self.shared.confirmed.lock();
-        confirmed
-            .is_some_and(|at| rt::now::<E>() < at + self.setup.options.raft.stretch(CONFIRMATION))
-    }
-
-    /// Waits for a linearizable read.
-    pub(super) async fn confirm_credentials(&self) {
-        loop {
-            let begun = rt::now::<E>();
-            if self.barrier().await.is_some() {
-                let mut confirmed = self.shared.confirmed.lock();
-                *confirmed = confirmed.max(Some(begun));
-                return;
-            }
-            rt::sleep::<E>(RETRY_PAUSE).await;
-        }
-    }
 }

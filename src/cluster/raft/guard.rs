@@ -23,7 +23,7 @@
 //!   when it installs the snapshot.
 //! - A snapshot lacks the last entry that this node has applied. `state_machine` detects this, too.
 //! - The leader's state does not descend from this node's state, although the logs may agree
-//!   in terms and indices. A linearizable read or `/readyz` detects this (`node::read`).
+//!   in terms and indices. A linearizable read or `/readyz` detects this (`node::barrier`).
 //! - This node lacks an entry that it has acknowledged to this leader. [`Guard::check_append`]
 //!   detects this, because each append names the last acknowledged entry.
 //!

@@ -5,13 +5,13 @@ use yakt_base::machine::command::Label;
 use yakt_base::machine::{Machine, Version};
 use yakt_base::program_name::PROGRAM;
 
-use crate::env::{Env, rt};
+use super::Guards;
+use crate::env::Env;
 use crate::node::Node;
 use crate::node::error::SkipError;
-use crate::node::member::Member;
-use crate::node::propose::AttemptResult;
-use crate::node::timing::{CHANGE_LIMIT, FITNESS_LIMIT, REQUEST_DEADLINE, RETRY_PAUSE};
-use crate::raft::network::message::{Request, Response};
+use crate::node::timing::{CHANGE_LIMIT, FITNESS_LIMIT};
+use crate::node::writes::AttemptResult;
+use crate::raft::network::message::Response;
 use crate::raft::proposal_of;
 
 impl<E: Env, M: Machine> Node<E, M> {
@@ -28,45 +28,27 @@ impl<E: Env, M: Machine> Node<E, M> {
     #[doc(hidden)]
     pub async fn skip_entry(&self, index: u64) -> Result<(), SkipError> {
         let _request = self.parts.setup.take_request().ok_or(SkipError::NoLeader)?;
-        Box::pin(self.member().ok_or(SkipError::NoLeader)?.skip_entry(index)).await
+        Box::pin(self.started().ok_or(SkipError::NoLeader)?.skip_entry(index)).await
     }
 
     /// Checks the conditions of [`skip_entry`](Self::skip_entry).
     #[cfg(feature = "http")]
     pub(crate) async fn check_skip(&self, index: u64) -> Result<(), SkipError> {
-        Box::pin(self.member().ok_or(SkipError::NoLeader)?.check_skip(index))
+        Box::pin(self.started().ok_or(SkipError::NoLeader)?.guards.check_skip(index))
             .await
             .map_err(SkipError::Refused)
     }
 }
 
-impl<E: Env> Member<E> {
-    async fn skip_entry(&self, index: u64) -> Result<(), SkipError> {
-        let limit = self.stretch(REQUEST_DEADLINE);
-        let deadline = rt::now::<E>() + limit;
-        // This also shows that the leader understands the request.
-        self.check_skip(index).await.map_err(SkipError::Refused)?;
-        while rt::now::<E>() < deadline {
-            match self.ask_for_change(Request::Skip { index }, limit).await {
-                Response::Done => return Ok(()),
-                Response::Refused(why) | Response::Unavailable(why) => {
-                    return Err(SkipError::Refused(why));
-                }
-                Response::NotLeader(_) => rt::sleep::<E>(RETRY_PAUSE).await,
-                _ => return Err(SkipError::Unknown),
-            }
-        }
-        Err(SkipError::NoLeader)
-    }
-
-    async fn check_skip(&self, index: u64) -> Result<(), String> {
-        if !self.is_guarded() {
+impl<E: Env> Guards<E> {
+    pub(in crate::node) async fn check_skip(&self, index: u64) -> Result<(), String> {
+        if !self.member.is_guarded() {
             return Err(format!(
                 "a skip needs format {}; run `{PROGRAM} upgrade` first",
                 Version::FORMAT_GUARDED
             ));
         }
-        let others = self.other_members();
+        let others = self.member.other_members();
         let reports = self.reports(&others, FITNESS_LIMIT).await;
         if reports.values().all(|report| report.halt.is_none()) {
             return Err("no machine has panicked, so there is nothing to skip".to_owned());
@@ -95,7 +77,7 @@ impl<E: Env> Member<E> {
 
     /// Fails if the cluster cannot do without the entry `index`.
     async fn check_entry(&self, index: u64) -> Result<(), String> {
-        let entries = self.log.clone().try_get_log_entries(index..=index).await;
+        let entries = self.member.log.clone().try_get_log_entries(index..=index).await;
         let entries = entries.map_err(|error| format!("entry {index} cannot be read: {error}"))?;
         let entry = entries.first().ok_or_else(|| format!("the log has no entry {index}"))?;
         match proposal_of(entry).and_then(|it| Label::of(it.command.as_deref()?)) {
@@ -107,22 +89,25 @@ impl<E: Env> Member<E> {
         }
     }
 
-    /// Skips the entry `index` as the leader. The caller holds `changing_members`.
+    /// Skips the entry `index` as the leader. The caller holds the turn of `MemberChanges`.
     pub(in crate::node) async fn skip_here(&self, index: u64) -> Response<E> {
-        let term = self.term();
+        let term = self.member.term();
         // An earlier skip may still be in the log. After a tick, it is applied.
-        if !self.leads() || self.tick().await.is_none() || !self.may_change_members().await {
-            return Response::NotLeader(self.leader());
+        if !self.member.leads()
+            || self.writes.tick().await.is_none()
+            || !self.changes.may_change_members().await
+        {
+            return Response::NotLeader(self.member.leader());
         }
         if let Err(reason) = self.check_skip(index).await {
             return Response::Refused(reason);
         }
         let skip = Some(Label::Skip { index }.encode());
-        match self.append(skip, None, Some(term), self.stretch(CHANGE_LIMIT)).await {
+        match self.writes.append(skip, None, Some(term), self.member.stretch(CHANGE_LIMIT)).await {
             AttemptResult::Applied(_) => Response::Done,
             AttemptResult::Unknown => Response::Unknown,
             AttemptResult::NotTaken | AttemptResult::Refused(_) => {
-                Response::NotLeader(self.leader())
+                Response::NotLeader(self.member.leader())
             }
         }
     }

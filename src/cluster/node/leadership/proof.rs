@@ -20,9 +20,10 @@ use futures_util::stream::FuturesUnordered;
 use openraft::ServerState;
 use yakt_base::probe::buggify;
 
+use super::Leadership;
 use crate::env::{Env, rt};
 use crate::node::clock;
-use crate::node::member::{Claim, Member};
+use crate::node::member::Member;
 use crate::node::timing::RETRY_PAUSE;
 use crate::raft::network::client::Channel;
 use crate::raft::network::message::{Request, Response};
@@ -33,27 +34,39 @@ use crate::raft::{Ballot, Membership, NodeId, Peer};
 /// this voter again.
 const UNANSWERED_MAX: usize = 32;
 
-impl<E: Env> Member<E> {
+/// A node's claim to be the leader, before a majority confirms it.
+#[derive(Clone, Debug)]
+pub(super) struct Claim {
+    leadership: Ballot,
+    /// No entry after this index was committed when the claim was made.
+    index: u64,
+    /// The last membership in the log.
+    membership: Arc<Membership>,
+    /// The last committed membership.
+    committed_membership: Arc<Membership>,
+}
+
+impl<E: Env> Leadership<E> {
     /// Proves that this node leads. Returns a log index that covers every entry committed before
     /// the call. `None` if this node does not lead, or cannot prove it within `limit`.
-    pub(crate) async fn prove_leadership(&self, limit: Duration) -> Option<u64> {
+    pub(in crate::node) async fn prove_leadership(&self, limit: Duration) -> Option<u64> {
         if buggify!("on demand: a leader gets no proof") {
             rt::sleep::<E>(limit).await;
             return None;
         }
         let begun = rt::now::<E>();
         // This node counts towards the majority: as the leader, it has voted for itself.
-        let channel = |voter, peer: &Peer| self.network.control(voter, peer);
+        let channel = |voter, peer: &Peer| self.member.network.control(voter, peer);
         let Claim { leadership, index, membership, .. } = self.claim().await?;
-        self.confirm(leadership, &membership, vec![self.id()], limit, channel).await?;
+        self.confirm(leadership, &membership, vec![self.member.id()], limit, channel).await?;
         self.show_proof(begun, index);
         Some(index)
     }
 
     /// Reports a proof that began at `begun`.
-    pub(crate) fn show_proof(&self, begun: rt::Instant<E>, index: u64) {
+    pub(in crate::node) fn show_proof(&self, begun: rt::Instant<E>, index: u64) {
         let step = Step::Proved { took: rt::now::<E>() - begun, index };
-        Observer::show(self.setup.options.observer.as_ref(), step);
+        Observer::show(self.member.setup.options.observer.as_ref(), step);
     }
 
     /// Whether a majority of the voters answers within `limit`, without counting this leader's own
@@ -65,8 +78,8 @@ impl<E: Env> Member<E> {
     ///
     /// If only some followers know the last membership, the election may fail after all. Then the
     /// leader pauses in vain, which delays writes by at most one pause.
-    pub(crate) async fn others_can_elect(&self, limit: Duration) -> bool {
-        let channel = |voter, peer: &Peer| self.network.patient(voter, peer, limit);
+    pub(super) async fn others_can_elect(&self, limit: Duration) -> bool {
+        let channel = |voter, peer: &Peer| self.member.network.patient(voter, peer, limit);
         let Some(claim) = self.claim().await else { return false };
         let mut memberships = vec![claim.committed_membership, claim.membership];
         memberships.dedup();
@@ -91,14 +104,14 @@ impl<E: Env> Member<E> {
         channel: impl Fn(NodeId, &Peer) -> Channel<E>,
     ) -> Option<()> {
         // Read the clocks before sending, to detect a machine suspension during the requests.
-        let (wall, begun) = (clock::wall(&self.setup.env), rt::now::<E>());
+        let (wall, begun) = (clock::wall(&self.member.setup.env), rt::now::<E>());
         let membership = membership.membership();
         let mut answers: FuturesUnordered<_> = membership
             .voter_ids()
-            .filter(|voter| *voter != self.id())
+            .filter(|voter| *voter != self.member.id())
             .map(|voter| {
                 let channel = membership.get_node(&voter).map(|peer| channel(voter, peer));
-                let clocks = self.shared.clocks.clone();
+                let clocks = self.clocks.clone();
                 async move {
                     let channel = channel?;
                     if channel.waiting().is_none_or(|waiting| waiting > UNANSWERED_MAX) {
@@ -126,7 +139,7 @@ impl<E: Env> Member<E> {
         while !is_majority(&agreed) {
             agreed.extend(answers.next().await?);
         }
-        self.shared.clocks.note_survey(leadership.leader_id.term, wall, begun);
+        self.clocks.note_survey(leadership.leader_id.term, wall, begun);
         self.hear_late_voters(answers);
         Some(())
     }
@@ -138,10 +151,10 @@ impl<E: Env> Member<E> {
         &self,
         answers: FuturesUnordered<impl Future<Output = Option<NodeId>> + Send + 'static>,
     ) {
-        if answers.is_empty() || self.shared.clocks.set_listening(true) {
+        if answers.is_empty() || self.clocks.set_listening(true) {
             return;
         }
-        let clocks = self.shared.clocks.clone();
+        let clocks = self.clocks.clone();
         rt::detach::<E>(async move {
             answers.count().await;
             clocks.set_listening(false);
@@ -151,38 +164,12 @@ impl<E: Env> Member<E> {
     /// This node's unconfirmed claim to leadership. `None` if it does not lead. All waiting callers
     /// share one request to openraft: see [`confirm_leader`](Self::confirm_leader).
     async fn claim(&self) -> Option<Claim> {
-        let member = self.clone();
+        let member = Arc::clone(&self.member);
         let claim = move || {
             let member = member.clone();
-            async move { member.read_claim().await }
+            async move { read_claim(&member).await }
         };
-        self.shared.claim.join::<E, _>(claim).await
-    }
-
-    async fn read_claim(&self) -> Option<Claim> {
-        let id = self.id();
-        let claim = self.raft.with_raft_state(move |state| {
-            let leadership = *state.vote_ref();
-            // The ballot is not enough: a leader that was removed from the cluster keeps its ballot
-            // across a restart. The restarted node no longer leads, and may know only some of the
-            // entries that it had committed.
-            let leads = state.server_state == ServerState::Leader;
-            if !leads || !leadership.committed || leadership.leader_id.voted_for != id {
-                return None;
-            }
-            // Until it has committed an entry of its own term, a leader does not know the commit
-            // index of its predecessors. It uses its last log index instead, because its log
-            // contains every entry that they committed (Raft §5.4).
-            let committed = state.local_committed().copied();
-            let own = committed.filter(|committed| {
-                committed.committed_leader_id().term == leadership.leader_id.term
-            });
-            let index = own.or_else(|| state.log_ids.last().copied())?.index;
-            let membership = Arc::clone(state.membership_state.effective());
-            let committed_membership = Arc::clone(state.membership_state.committed());
-            Some(Claim { leadership, index, membership, committed_membership })
-        });
-        claim.await.ok().flatten()
+        self.claim.join::<E, _>(claim).await
     }
 
     /// Confirms to a leader that this node has no newer ballot than `leadership`. Voters answer
@@ -190,26 +177,51 @@ impl<E: Env> Member<E> {
     ///
     /// A node refuses while it is unsure whether another process runs on a copy of its data
     /// directory. That process may have voted for another leader under the same id.
-    pub(crate) async fn confirm_leader(&self, leadership: Ballot) -> Response<E> {
-        if self.candidacy.is_in_doubt() {
+    pub(in crate::node) async fn confirm_leader(&self, leadership: Ballot) -> Response<E> {
+        if self.member.candidacy.is_in_doubt() {
             return Response::Unavailable(
                 "another process may run on a copy of this node's directory".to_owned(),
             );
         }
-        let member = self.clone();
+        let member = Arc::clone(&self.member);
         // All waiting callers share one request to openraft. When openraft shuts down, it logs an
         // error for each pending request. Before the callers shared a request, a node that shut
         // down after being paused logged 70 such errors. (Found by simulation: swarm, seeds
         // 9300001897 and 218.)
-        let ballot = self.shared.ballot.join::<E, _>(move || {
+        let ballot = self.ballot.join::<E, _>(move || {
             let member = member.clone();
             async move { member.raft.with_raft_state(|state| *state.vote_ref()).await.ok() }
         });
-        let clock = clock::wall(&self.setup.env);
+        let clock = clock::wall(&self.member.setup.env);
         match ballot.await {
             // Ballots for different nodes in the same term are incomparable, so `<=` is false.
             Some(ballot) => Response::LeaderConfirmed { confirmed: ballot <= leadership, clock },
             None => Response::Unavailable("Raft has stopped on this node".to_owned()),
         }
     }
+}
+
+async fn read_claim<E: Env>(member: &Member<E>) -> Option<Claim> {
+    let id = member.id();
+    let claim = member.raft.with_raft_state(move |state| {
+        let leadership = *state.vote_ref();
+        // The ballot is not enough: a leader that was removed from the cluster keeps its ballot
+        // across a restart. The restarted node no longer leads, and may know only some of the
+        // entries that it had committed.
+        let leads = state.server_state == ServerState::Leader;
+        if !leads || !leadership.committed || leadership.leader_id.voted_for != id {
+            return None;
+        }
+        // Until it has committed an entry of its own term, a leader does not know the commit
+        // index of its predecessors. It uses its last log index instead, because its log
+        // contains every entry that they committed (Raft §5.4).
+        let committed = state.local_committed().copied();
+        let own = committed
+            .filter(|committed| committed.committed_leader_id().term == leadership.leader_id.term);
+        let index = own.or_else(|| state.log_ids.last().copied())?.index;
+        let membership = Arc::clone(state.membership_state.effective());
+        let committed_membership = Arc::clone(state.membership_state.committed());
+        Some(Claim { leadership, index, membership, committed_membership })
+    });
+    claim.await.ok().flatten()
 }

@@ -34,8 +34,8 @@ use std::sync::atomic::Ordering;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant, LogIdOptionExt, RaftMetrics};
 
+use super::Leadership;
 use crate::env::{Env, rt};
-use crate::node::member::Member;
 use crate::node::timing::{REST_PAUSE, REST_TIMEOUTS, RETRY_PAUSE, STALL_HEARTBEATS, STALL_LIMIT};
 use crate::raft::{Term, TypeConfig};
 
@@ -57,19 +57,19 @@ impl<I> Stall<I> {
     }
 }
 
-impl<E: Env> Member<E> {
+impl<E: Env> Leadership<E> {
     /// Whether this node leads, accepts writes and commits them. False while the leader stalls, or
     /// once its lease has been expired for a while. A brief expiry is tolerated: it is common under
     /// load on slow disks, and writes simply wait for the next lease.
-    pub(crate) fn commits(&self) -> bool {
-        let metrics = self.raft.metrics();
-        !self.shared.stalled.load(Ordering::Relaxed)
-            && self.live_leader(&metrics.borrow_watched()) == Some(self.id())
+    pub(in crate::node) fn commits(&self) -> bool {
+        let metrics = self.member.raft.metrics();
+        !self.stalled.load(Ordering::Relaxed)
+            && self.member.live_leader(&metrics.borrow_watched()) == Some(self.member.id())
     }
 
     /// Whether a majority answered this leader within its lease. openraft refuses writes otherwise.
     fn has_lease(&self, metrics: &RaftMetrics<TypeConfig<E>>) -> bool {
-        let lease = self.setup.options.raft.election_timeout_max;
+        let lease = self.member.setup.options.raft.election_timeout_max;
         let acked = metrics.last_quorum_acked.as_ref().map(|acked| **acked);
         metrics.membership_config.membership().voter_ids().count() == 1
             || acked.is_some_and(|acked| rt::now::<E>().saturating_duration_since(acked) < lease)
@@ -82,22 +82,22 @@ impl<E: Env> Member<E> {
         let (found, before) = match (found, *pending) {
             (Some(found), Some(before)) if found.continues(&before) => (found, before),
             _ => {
-                self.shared.stalled.store(false, Ordering::Relaxed);
+                self.stalled.store(false, Ordering::Relaxed);
                 *pending = found;
                 return;
             }
         };
-        let heartbeat = self.setup.options.raft.heartbeat_interval;
+        let heartbeat = self.member.setup.options.raft.heartbeat_interval;
         let limit = STALL_LIMIT.max(heartbeat * STALL_HEARTBEATS);
         if rt::now::<E>() - before.since < limit {
             return;
         }
-        self.shared.stalled.store(true, Ordering::Relaxed);
+        self.stalled.store(true, Ordering::Relaxed);
         let others_can_elect = self.others_can_elect(STALL_LIMIT).await;
         // Meanwhile, the other voters may have returned, and this leader may have committed.
         *pending = self.pending().filter(|now| now.continues(&found));
         if pending.is_none() {
-            self.shared.stalled.store(false, Ordering::Relaxed);
+            self.stalled.store(false, Ordering::Relaxed);
             return;
         }
         if !others_can_elect {
@@ -120,11 +120,11 @@ impl<E: Env> Member<E> {
     }
 
     fn pending(&self) -> Option<Stall<rt::Instant<E>>> {
-        let metrics = self.raft.metrics();
+        let metrics = self.member.raft.metrics();
         let metrics = metrics.borrow_watched();
         let committed = metrics.local_committed.index();
         let voters = metrics.membership_config.membership().voter_ids().count();
-        let leads = metrics.current_leader == Some(self.id()) && voters > 1;
+        let leads = metrics.current_leader == Some(self.member.id()) && voters > 1;
         let appended = metrics.last_log_index > committed;
         (leads && (appended || !self.has_lease(&metrics))).then(|| Stall {
             term: metrics.current_term,
@@ -136,17 +136,18 @@ impl<E: Env> Member<E> {
 
     /// Gives the other voters time to elect another leader.
     async fn step_down(&self) {
-        self.network.be_silent(true);
-        let pause = REST_PAUSE.max(self.setup.options.raft.election_timeout_max * REST_TIMEOUTS);
-        self.candidacy.rest(pause);
+        self.member.network.be_silent(true);
+        let pause =
+            REST_PAUSE.max(self.member.setup.options.raft.election_timeout_max * REST_TIMEOUTS);
+        self.member.candidacy.rest(pause);
         let succeeded = async {
-            while self.leads() {
+            while self.member.leads() {
                 rt::sleep::<E>(RETRY_PAUSE).await;
             }
         };
         let succeeded = rt::timeout::<E, _>(pause, succeeded).await;
-        self.network.be_silent(false);
-        self.shared.stalled.store(false, Ordering::Relaxed);
+        self.member.network.be_silent(false);
+        self.stalled.store(false, Ordering::Relaxed);
         if succeeded.is_none() {
             tracing::warn!("no other node was elected, so this one continues to lead");
         }

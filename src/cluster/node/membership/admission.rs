@@ -4,7 +4,7 @@
 //! (Raft §6; Raft's dissertation §4.2). Before the leader commits an address, it connects to that
 //! address. If the node is already a member at a different address, the leader also checks whether
 //! it still runs there (see `original`). Other members forward requests to the leader. A node may
-//! also stay a learner: see `non_voters`.
+//! also stay a learner: see `change`.
 //!
 //! # A new directory under an old id
 //!
@@ -31,11 +31,11 @@ use std::collections::BTreeMap;
 use futures_util::future;
 use openraft::ChangeMembers;
 
+use super::MemberChanges;
 use super::joint::ChangeError;
 use crate::env::{Env, rt};
 use crate::node::error::already_runs;
-use crate::node::member::Member;
-use crate::node::timing::{ADMIT_LIMIT, PASS_ON_LIMIT};
+use crate::node::timing::{ADMIT_LIMIT, PASS_ON_LIMIT, PING_LIMIT};
 use crate::raft::network::message::{NonVoterRequest, Request, Response};
 use crate::raft::{NodeId, Peer};
 
@@ -44,7 +44,7 @@ use crate::raft::{NodeId, Peer};
 pub(crate) struct Applicant {
     pub(crate) node: NodeId,
     pub(crate) peer: Peer,
-    /// Whether the request must not make the node a voter: see `non_voters`.
+    /// Whether the request must not make the node a voter: see `change`.
     pub(crate) declines_vote: bool,
 }
 
@@ -59,29 +59,31 @@ impl Applicant {
     }
 }
 
-impl<E: Env> Member<E> {
+impl<E: Env> MemberChanges<E> {
     /// Answers a request to join. A node that does not lead asks the leader, unless another member
     /// has `passed_on` the request already.
     pub(crate) async fn admit(&self, applicant: Applicant, passed_on: bool) -> Response<E> {
-        if self.leads() {
+        let member = &self.member;
+        if member.leads() {
             return self.admit_here(applicant).await;
         }
         let noted = async {
             // The known leader may have failed, and a new one may need the vote of `node`.
-            if !self.knows_live_leader()
+            if !member.knows_live_leader()
                 // Handle one request at a time, as the leader does. Each request can make this node
                 // connect to an address of the caller's choice.
-                && let Ok(_turn) = self.shared.changing_members.try_lock()
+                && let Ok(_turn) = self.turn.try_lock()
             {
                 self.note_move(applicant.node, &applicant.peer).await;
             }
         };
         let answer = async {
-            match self.leader() {
+            match member.leader() {
                 Some(leader) if !passed_on => {
                     let request = applicant.request(true);
                     let read = NonVoterRequest::answer_reader(&request);
-                    let asked = self.ask_leader(leader, request, self.stretch(PASS_ON_LIMIT)).await;
+                    let asked =
+                        member.ask_leader(leader, request, member.stretch(PASS_ON_LIMIT)).await;
                     asked.map_or(Response::NotLeader(Some(leader)), read)
                 }
                 leader => Response::NotLeader(leader),
@@ -95,39 +97,40 @@ impl<E: Env> Member<E> {
         let node = applicant.node;
         if self.is_own_copy(node, &applicant.peer) {
             self.note_copy(&applicant.peer.raft);
-            return Response::Refused(already_runs(node, &self.setup.options.raft_addr));
+            return Response::Refused(already_runs(node, &self.member.setup.options.raft_addr));
         }
         let admitted = Box::pin(async {
-            let _one_at_a_time = self.shared.changing_members.lock().await;
+            let _one_at_a_time = self.turn.lock().await;
             self.admit_now(applicant).await
         });
         let late = || {
-            let cause = self.unsendable_snapshot().map(|it| format!(": {it}")).unwrap_or_default();
+            let cause = self.member.findings.unsendable_snapshot();
+            let cause = cause.map(|it| format!(": {it}")).unwrap_or_default();
             Response::Unavailable(format!(
                 "node {node} did not catch up with the log within {ADMIT_LIMIT:?}{cause}"
             ))
         };
-        rt::timeout::<E, _>(self.stretch(ADMIT_LIMIT), admitted).await.unwrap_or_else(late)
+        self.member.timeout(ADMIT_LIMIT, admitted).await.unwrap_or_else(late)
     }
 
     /// Makes node `node` a member at `peer`, or takes the next step towards it. Only committed steps
     /// count: another leader may undo the others.
     async fn admit_now(&self, Applicant { node, peer, declines_vote }: Applicant) -> Response<E> {
         // A new leader may not have applied the removal that frees the id.
-        if self.barrier().await.is_none() {
+        if self.barrier.wait().await.is_none() {
             // The barrier needs a majority, which may require reaching `node` at its new address.
             self.note_move(node, &peer).await;
-            return Response::NotLeader(self.leader());
+            return Response::NotLeader(self.member.leader());
         }
-        if !self.begin_at_newest().await
-            || !self.has_replicated_safeguards().await
+        if !self.writes.begin_at_newest().await
+            || !self.safeguards.has_replicated_safeguards().await
             || !self.may_change_members().await
         {
-            return Response::NotLeader(self.leader());
+            return Response::NotLeader(self.member.leader());
         }
-        let image = self.image();
+        let image = self.member.image();
         let membership = image.membership().membership();
-        if self.breaches.refuses(peer.directory) {
+        if self.member.breaches.refuses(peer.directory) {
             return Response::OtherHistory(image.state().position());
         }
         let known = membership.get_node(&node);
@@ -144,9 +147,9 @@ impl<E: Env> Member<E> {
         {
             return objection;
         }
-        if node != self.id()
+        if node != self.member.id()
             && membership.voter_ids().count() == 1
-            && let Some(own) = membership.get_node(&self.id())
+            && let Some(own) = membership.get_node(&self.member.id())
             && let Some(objection) = self.objection_to_own_address(node, &peer, own).await
         {
             return objection;
@@ -183,25 +186,51 @@ impl<E: Env> Member<E> {
                 let moved = ChangeMembers::SetNodes(BTreeMap::from([(node, peer.clone())]));
                 self.change_members(moved).await?;
                 // `control` redirects the existing connections to the new address.
-                drop(self.network.control(node, &peer));
+                drop(self.member.network.control(node, &peer));
             }
             // An earlier request may have committed the address, and timed out before this step.
-            Some(_) => drop(self.network.control(node, &peer)),
+            Some(_) => drop(self.member.network.control(node, &peer)),
         }
         if gets_vote {
             // The leader waits for a new answer, because the node may have failed since its last
             // one. If a failed node became a voter, the other voters might be unable to commit
             // anything, even its removal.
-            self.answered_since(node, rt::now::<E>()).await;
-            self.caught_up(node).await;
+            self.member.answered_since(node, rt::now::<E>()).await;
+            self.member.caught_up(node).await;
             let promoted = ChangeMembers::AddVoterIds([node].into());
             self.change_members(promoted).await?;
         }
         Ok(())
     }
+
+    /// The answer to node `node` at `peer`, if it cannot join because of its versions. The caller
+    /// holds the turn.
+    async fn objection_to_versions(&self, node: NodeId, peer: &Peer) -> Option<Response<E>> {
+        let supported = match self
+            .versions
+            .probe(peer, &self.member.channel_to(node, peer), self.member.stretch(PING_LIMIT))
+            .await
+        {
+            Ok(supported) => supported,
+            Err(reason) => {
+                let reason = format!("node {node} does not report its versions: {reason}");
+                return Some(Response::Unavailable(reason));
+            }
+        };
+        // An upgrade that timed out may still be in the log. After a tick, it is applied.
+        if !supported.contains(self.member.supported().newest) && self.writes.tick().await.is_none()
+        {
+            return Some(Response::NotLeader(self.member.leader()));
+        }
+        let active = self.member.active_version();
+        (!supported.contains(active)).then_some(Response::Unsupported(active))
+    }
 }
 
 /// Whether `node` is a voter and no membership change is in progress.
-pub(super) fn is_voter(membership: &openraft::Membership<NodeId, Peer>, node: NodeId) -> bool {
+pub(in crate::node) fn is_voter(
+    membership: &openraft::Membership<NodeId, Peer>,
+    node: NodeId,
+) -> bool {
     membership.get_joint_config().len() == 1 && membership.voter_ids().any(|id| id == node)
 }

@@ -10,13 +10,34 @@
 //! cluster even if `-e` is given later, because its directory belongs to that cluster. If a node of
 //! the ensemble belongs to another cluster, this node stops with [`RunError::OtherCluster`].
 //! Otherwise it would serve a state that no other node has.
+//!
+//! # Founding
+//!
+//! A node must not create a second cluster while members of an existing cluster still call it.
+//!
+//! Suppose that an operator empties the directory of node 1, and starts the node with its original
+//! command line, which creates a cluster. The other members still call node 1 at its address: the
+//! leader in every heartbeat interval, candidates in every election. Each call names the caller's
+//! cluster and the former directory of node 1. So a *founder*, a node that creates a cluster,
+//! listens for such calls:
+//!
+//! 1. It listens for [`LISTEN_HEARTBEATS`] heartbeat intervals before it creates a cluster, and
+//!    stops if a member calls.
+//! 2. After it has created its cluster, it still stops on such a call, as long as it is the only
+//!    voter. The members may have been down or cut off at first.
+//!
+//! Limits: if no member reaches the founder, it creates its cluster. Once it has admitted a second
+//! voter, calls no longer stop it. Then there are two clusters, and only an operator can choose
+//! between them.
 
 use std::io;
 use std::time::Duration;
 
 use tokio::io::AsyncWriteExt;
+use tokio::sync::mpsc;
 use uuid::Uuid;
 
+use super::OwnMembership;
 use super::answers::{Answers, describe};
 use super::callers::hear_callers;
 use super::join::JOIN_PAUSE;
@@ -24,15 +45,13 @@ use super::waiting::Waiting;
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
 use crate::node::error::RunError;
-use crate::node::member::Member;
 use crate::node::setup::Setup;
-use crate::node::timing::IDENTIFY_LIMIT;
+use crate::node::timing::{IDENTIFY_LIMIT, LISTEN_HEARTBEATS};
 use crate::quiet::Quiet;
-use crate::raft::Peer;
 use crate::raft::network::message::{Call, Hello, Request, Response, Return};
-use crate::raft::network::{HELLO_BYTES_MAX, ask, frame};
-use crate::transport::Untrusted;
-use crate::transport::Wire;
+use crate::raft::network::{Entrance, HELLO_BYTES_MAX, ask, frame};
+use crate::raft::{NodeId, Peer};
+use crate::transport::{Untrusted, Wire};
 
 /// Interval at which a node that is alone in its cluster polls the ensemble.
 const ALONE_INTERVAL: Duration = Duration::from_secs(1);
@@ -106,24 +125,46 @@ impl<E: Env> Setup<E> {
             || io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {limit:?}"));
         rt::timeout::<E, _>(limit, asked).await.unwrap_or_else(|| Err(late()))
     }
+
+    /// Listens for members of another cluster that expect this node.
+    ///
+    /// # Errors
+    ///
+    /// [`RunError::Expected`] when such a member calls.
+    pub(crate) async fn listen_before_founding(
+        &self,
+        listener: &E::Listener,
+    ) -> Result<(), RunError> {
+        let limit = self.options.raft.heartbeat_interval * LISTEN_HEARTBEATS;
+        match rt::timeout::<E, _>(limit, expected_by::<E>(listener, &self.entrance, self.id()))
+            .await
+        {
+            None => Ok(()),
+            Some(cluster) => Err(self.expected(cluster)),
+        }
+    }
+
+    fn expected(&self, cluster: Uuid) -> RunError {
+        RunError::Expected { node: self.id(), addr: self.options.raft_addr.clone(), cluster }
+    }
 }
 
-impl<E: Env> Member<E> {
+impl<E: Env> OwnMembership<E> {
     /// Returns when this node is alone in the cluster that it created, and a node of the ensemble
     /// belongs to another cluster.
-    pub(crate) async fn other_cluster(&self) -> RunError {
-        let own = self.identity.cluster;
+    pub(in crate::node) async fn other_cluster(&self) -> RunError {
+        let own = self.member.identity.cluster;
         let mut quiet = Quiet::default();
         loop {
-            for addr in &self.setup.options.ensemble {
-                if !self.identity.founder || !self.is_alone() {
+            for addr in &self.member.setup.options.ensemble {
+                if !self.member.identity.founder || !self.member.is_alone() {
                     break;
                 }
                 let is_non_voter = |peer: &Peer| peer.raft == *addr && peer.began_as_non_voter();
-                if self.other_members().iter().any(|(_, peer)| is_non_voter(peer)) {
+                if self.member.other_members().iter().any(|(_, peer)| is_non_voter(peer)) {
                     continue;
                 }
-                let answer = match self.setup.ask_cluster(addr).await {
+                let answer = match self.member.setup.ask_cluster(addr).await {
                     Ok(Response::Cluster(other)) if other != own => {
                         return RunError::OtherCluster { own, addr: addr.clone(), other };
                     }
@@ -132,7 +173,9 @@ impl<E: Env> Member<E> {
                     Err(error) => error.to_string(),
                 };
                 // The nodes that chose this one as their founder are about to join.
-                if Waiting::parse(&answer).is_some_and(|it| it.list == self.setup.waiting().list) {
+                if Waiting::parse(&answer)
+                    .is_some_and(|it| it.list == self.member.setup.waiting().list)
+                {
                     continue;
                 }
                 if let Some(omitted_lines) = quiet.note(rt::now::<E>()) {
@@ -146,6 +189,25 @@ impl<E: Env> Member<E> {
                 }
             }
             rt::sleep::<E>(ALONE_INTERVAL).await;
+        }
+    }
+
+    /// Returns when a member of another cluster calls this node while this node is the only voter
+    /// of the cluster that it created. A restored or recovered node is no founder: the members of
+    /// its former cluster may still call it.
+    pub(in crate::node) async fn expected_elsewhere(&self) -> RunError {
+        let mut callers = self.expected_by.subscribe();
+        loop {
+            let caller = *callers.borrow_and_update();
+            if let Some(cluster) = caller
+                && self.member.identity.founder
+                && self.member.is_alone()
+            {
+                return self.member.setup.expected(cluster);
+            }
+            if callers.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
         }
     }
 }
@@ -165,5 +227,31 @@ async fn say_waiting<E: Env>(mut stream: Wire<E::Stream>, own: Waiting) {
         if stream.write_all(&frame).await.is_err() || stream.flush().await.is_err() {
             return;
         }
+    }
+}
+
+/// Waits until a caller at `listener` expects to reach `node` as a member of the caller's cluster.
+/// Returns that cluster. Closes every connection after the hello; the callers connect again later.
+async fn expected_by<E: Env>(listener: &E::Listener, entrance: &Entrance<E>, node: NodeId) -> Uuid {
+    let (sender, mut receiver) = mpsc::channel(1);
+    let hear = move |mut stream: Wire<E::Stream>| {
+        let sender = sender.clone();
+        async move {
+            let Ok(Some(hello)) = frame::read::<Hello>(&mut stream, HELLO_BYTES_MAX).await else {
+                return;
+            };
+            // A founder has no cluster yet, so the caller's cluster is always another one.
+            if let Some(cluster) = hello.expects_elsewhere(node, Uuid::nil()) {
+                // The receiver may be gone: the founder stops anyway.
+                let _ = sender.send(cluster).await;
+            }
+        }
+    };
+    let (heard, hearing) = (receiver.recv(), hear_callers::<E, _>(listener, entrance, hear));
+    match rt::race::<E, _, _>(heard, hearing).await {
+        Select2::First(Some(cluster)) => cluster,
+        // This never happens, because `hear` holds a sender.
+        Select2::First(None) => std::future::pending().await,
+        Select2::Second(never) => match never {},
     }
 }

@@ -13,11 +13,11 @@ use std::time::Duration;
 use openraft::async_runtime::watch::WatchReceiver;
 use yakt_base::machine::UnsupportedVersion;
 
+use super::OwnMembership;
 use super::admission::{Applicant, is_voter};
 use super::answers::{Answers, describe};
 use crate::env::{Env, rt};
 use crate::node::error::RunError;
-use crate::node::member::Member;
 use crate::node::status::is_non_voter;
 use crate::node::timing::{CALL_LIMIT, JOIN_LIMIT, RETRY_PAUSE};
 use crate::raft::network::client::Channel;
@@ -31,7 +31,7 @@ pub(super) const JOIN_PAUSE: Duration = Duration::from_millis(100);
 /// Followers call the committed address, so they cannot forward requests to a leader that moved.
 const MOVE_ATTEMPTS_MAX: u32 = 3;
 
-impl<E: Env> Member<E> {
+impl<E: Env> OwnMembership<E> {
     /// Asks to join until this node is a voter or a lasting non-voter under its present addresses.
     ///
     /// The log of a node does not prove that it is still a member: it may have been removed since
@@ -42,34 +42,34 @@ impl<E: Env> Member<E> {
     ///
     /// [`RunError::Refused`] when the request will never be granted.
     pub(super) async fn join(&self) -> Result<(), RunError> {
-        let peer = self.own_peer();
+        let peer = self.member.own_peer();
         if self.is_member_as(&peer) {
             let called = async {
-                while !self.knows_live_leader() {
+                while !self.member.knows_live_leader() {
                     rt::sleep::<E>(RETRY_PAUSE).await;
                 }
             };
-            let _ = rt::timeout::<E, _>(self.stretch(CALL_LIMIT), called).await;
+            let _ = self.member.timeout(CALL_LIMIT, called).await;
         }
         let declines_vote = self.declines_vote(&peer);
-        let applicant = Applicant { node: self.id(), peer: peer.clone(), declines_vote };
+        let applicant = Applicant { node: self.member.id(), peer: peer.clone(), declines_vote };
         let (mut answers, mut failed_moves) = (Answers::<E>::new(), 0);
         // One connection to each address, for all attempts.
         let mut channels: BTreeMap<String, Channel<E>> = BTreeMap::new();
         loop {
-            if self.is_member_as(&peer) && self.knows_live_leader() {
+            if self.is_member_as(&peer) && self.member.knows_live_leader() {
                 return Ok(());
             }
-            if self.leads() {
+            if self.member.leads() {
                 // This leader has moved, and no other node can commit its address.
-                match self.admit_here(applicant.clone()).await {
+                match self.changes.admit_here(applicant.clone()).await {
                     Response::Joined => {}
                     Response::Refused(reason) => return Err(RunError::Refused(reason)),
                     answer => {
                         answers.note("this node", describe(answer));
                         failed_moves += 1;
                         if failed_moves >= MOVE_ATTEMPTS_MAX {
-                            self.hand_over().await;
+                            self.leadership.hand_over().await;
                         }
                     }
                 }
@@ -79,7 +79,7 @@ impl<E: Env> Member<E> {
             for addr in self.member_addrs() {
                 let channel = channels
                     .entry(addr.clone())
-                    .or_insert_with(|| self.channel(addr.clone(), None));
+                    .or_insert_with(|| self.member.channel(addr.clone(), None));
                 let request = applicant.request(false);
                 let read = NonVoterRequest::answer_reader(&request);
                 match channel.call(request, channel.stretch(JOIN_LIMIT)).await.map(read) {
@@ -87,7 +87,8 @@ impl<E: Env> Member<E> {
                     Ok(Response::Refused(reason)) => return Err(RunError::Refused(reason)),
                     Ok(Response::OtherHistory(_)) => return Err(Breach::Reported.into()),
                     Ok(Response::Unsupported(found)) => {
-                        let refusal = UnsupportedVersion { found, supported: self.supported() };
+                        let refusal =
+                            UnsupportedVersion { found, supported: self.member.supported() };
                         return Err(Incompatible::from(refusal).into());
                     }
                     // Another process answers at the address of a member. A node that has applied a
@@ -108,32 +109,33 @@ impl<E: Env> Member<E> {
     /// Whether a committed membership has this node as a voter or a lasting non-voter at `peer`. The
     /// next leader may undo a membership that is not committed.
     fn is_member_as(&self, peer: &Peer) -> bool {
-        let image = self.images.borrow();
+        let image = self.member.images.borrow();
         let membership = image.membership().membership();
-        (is_voter(membership, self.id()) || is_non_voter(membership, self.id()))
-            && membership.get_node(&self.id()) == Some(peer)
+        (is_voter(membership, self.member.id()) || is_non_voter(membership, self.member.id()))
+            && membership.get_node(&self.member.id()) == Some(peer)
     }
 
     /// A promoted node asks like any voter.
     fn declines_vote(&self, own: &Peer) -> bool {
+        let member = &self.member;
         if !own.began_as_non_voter() {
-            return self.setup.options.non_voter;
+            return member.setup.options.non_voter;
         }
-        let image = self.images.borrow();
+        let image = member.images.borrow();
         let members = image.membership().membership();
-        !is_voter(members, self.id())
-            || members.get_node(&self.id()).is_none_or(|known| known.directory != own.directory)
+        !is_voter(members, member.id())
+            || members.get_node(&member.id()).is_none_or(|known| known.directory != own.directory)
     }
 
     /// Whether this node has ever applied a membership.
     fn knows_members(&self) -> bool {
-        self.images.borrow().membership().membership().voter_ids().next().is_some()
+        self.member.images.borrow().membership().membership().voter_ids().next().is_some()
     }
 
     /// The possible addresses of members. The address of the leader comes first, if it is known.
     pub(super) fn member_addrs(&self) -> Vec<String> {
-        let options = &self.setup.options;
-        let metrics = self.raft.metrics();
+        let options = &self.member.setup.options;
+        let metrics = self.member.raft.metrics();
         let metrics = metrics.borrow_watched();
         let members = metrics.membership_config.membership();
         let leader = metrics.current_leader.and_then(|id| members.get_node(&id));

@@ -41,11 +41,11 @@
 //!   6000000913.)
 //! - A copy that is older than its original lacks entries that the original acknowledged.
 
-use super::ping::{Ping, ping};
+use super::OwnMembership;
+use super::moves::{Ping, ping};
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
 use crate::node::error::RunError;
-use crate::node::member::Member;
 use crate::node::timing::{GONE_LIMIT, PING_LIMIT};
 use crate::raft::Peer;
 use crate::raft::network::message::Request;
@@ -54,14 +54,14 @@ use crate::raft::observe::{Observer, Step};
 /// Pause between two pings of an address that does not answer.
 const PING_PAUSE: std::time::Duration = std::time::Duration::from_millis(250);
 
-impl<E: Env> Member<E> {
+impl<E: Env> OwnMembership<E> {
     /// Joins, as [`join`](Self::join) does, unless another process already runs as this node. This
     /// node does not vote until that check has passed.
     ///
     /// # Errors
     ///
     /// [`RunError::Copy`] when another process runs as this node, and the errors of `join`.
-    pub(crate) async fn join_as_original(&self) -> Result<(), RunError> {
+    pub(in crate::node) async fn join_as_original(&self) -> Result<(), RunError> {
         let begun = rt::now::<E>();
         let former = self.former_peers().await;
         let mut free = self.are_free(&former).await?;
@@ -71,13 +71,13 @@ impl<E: Env> Member<E> {
         }
         let addrs: Vec<_> = former.iter().map(|peer| peer.raft.as_str()).collect();
         tracing::warn!(
-            node = self.id(),
+            node = self.member.id(),
             former = addrs.join(", "),
             "the former address does not answer: this node does not vote before a leader has \
              committed the new address, or {GONE_LIMIT:?} have passed"
         );
         let pinging = Box::pin(async {
-            while !free && rt::now::<E>() - begun < self.stretch(GONE_LIMIT) {
+            while !free && rt::now::<E>() - begun < self.member.stretch(GONE_LIMIT) {
                 rt::sleep::<E>(PING_PAUSE).await;
                 free = self.are_free(&former).await?;
             }
@@ -95,14 +95,14 @@ impl<E: Env> Member<E> {
     }
 
     async fn clear_doubt(&self) {
-        Observer::show(self.setup.options.observer.as_ref(), Step::Certain);
-        self.candidacy.clear_doubt().await;
+        Observer::show(self.member.setup.options.observer.as_ref(), Step::Certain);
+        self.member.candidacy.clear_doubt().await;
     }
 
     /// The addresses of this node in the last memberships of its log, except its present one.
     async fn former_peers(&self) -> Vec<Peer> {
-        let (id, own) = (self.id(), self.own_peer());
-        let former = self.raft.with_raft_state(move |state| {
+        let (id, own) = (self.member.id(), self.member.own_peer());
+        let former = self.member.raft.with_raft_state(move |state| {
             let members = [state.membership_state.effective(), state.membership_state.committed()];
             let mut former: Vec<Peer> = Vec::new();
             for peer in members.iter().filter_map(|members| members.membership().get_node(&id)) {
@@ -123,10 +123,10 @@ impl<E: Env> Member<E> {
     async fn are_free(&self, former: &[Peer]) -> Result<bool, RunError> {
         let mut free = true;
         for peer in former {
-            let channel = self.channel_to(self.id(), peer);
+            let channel = self.member.channel_to(self.member.id(), peer);
             match ping::<E>(&channel).await {
-                Ping::Member(instance) if instance != self.setup.instance => {
-                    let addr = self.setup.options.raft_addr.clone();
+                Ping::Member(instance) if instance != self.member.setup.instance => {
+                    let addr = self.member.setup.options.raft_addr.clone();
                     // The other process only logs this request.
                     drop(channel.call(Request::Copied { addr }, channel.stretch(PING_LIMIT)).await);
                     return Err(self.copy_of(peer));
@@ -144,7 +144,7 @@ impl<E: Env> Member<E> {
     }
 
     fn copy_of(&self, peer: &Peer) -> RunError {
-        RunError::Copy { node: self.id(), addr: peer.raft.clone() }
+        RunError::Copy { node: self.member.id(), addr: peer.raft.clone() }
     }
 
     /// Joins again after a leader committed another address, `peer`, for this node.
@@ -156,8 +156,9 @@ impl<E: Env> Member<E> {
     ///
     /// [`RunError::Copy`] when the other process answers, and the errors of [`join`](Self::join).
     pub(super) async fn reclaim(&self, peer: &Peer) -> Result<(), RunError> {
-        match ping::<E>(&self.channel_to(self.id(), peer)).await {
-            Ping::Member(instance) if instance != self.setup.instance => Err(self.copy_of(peer)),
+        let member = &self.member;
+        match ping::<E>(&member.channel_to(member.id(), peer)).await {
+            Ping::Member(instance) if instance != member.setup.instance => Err(self.copy_of(peer)),
             _ => self.join().await,
         }
     }

@@ -22,10 +22,10 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
+use super::OwnMembership;
 use crate::env::{Env, rt};
 use crate::node::any_state::AnyApplied;
 use crate::node::error::RunError;
-use crate::node::member::Member;
 use crate::node::timing::{MEMBER_ANSWER_LIMIT, MEMBER_LIMIT};
 use crate::raft::network::message::{Request, Response};
 use crate::raft::{NodeId, Peer};
@@ -33,7 +33,7 @@ use crate::raft::{NodeId, Peer};
 /// Pause between two checks whether this node may have been removed.
 const CHECK_PAUSE: Duration = Duration::from_millis(500);
 
-impl<E: Env> Member<E> {
+impl<E: Env> OwnMembership<E> {
     /// Keeps this node a voter after it has joined. Returns when the node is no longer a member.
     ///
     /// The node may find that it is a learner (found by simulation: swarm, seed 778):
@@ -45,7 +45,7 @@ impl<E: Env> Member<E> {
     ///    because leaders also call learners. So the node assumes that it has joined.
     ///
     /// The node then asks to join again, and becomes a voter.
-    pub(crate) async fn stay(&self) -> RunError {
+    pub(in crate::node) async fn stay(&self) -> RunError {
         loop {
             rt::sleep::<E>(CHECK_PAUSE).await;
             if self.may_be_removed()
@@ -63,28 +63,30 @@ impl<E: Env> Member<E> {
 
     /// Whether this node is a learner that is to become a voter.
     fn is_learner(&self) -> bool {
-        let image = self.images.borrow();
+        let image = self.member.images.borrow();
         let membership = image.membership().membership();
-        member(&**image, self.id(), self.identity.directory)
+        member(&**image, self.member.id(), self.member.identity.directory)
             .is_some_and(|peer| !peer.began_as_non_voter())
-            && membership.voter_ids().all(|voter| voter != self.id())
+            && membership.voter_ids().all(|voter| voter != self.member.id())
     }
 
     fn may_be_removed(&self) -> bool {
-        !self.knows_live_leader()
-            || member(&**self.images.borrow(), self.id(), self.identity.directory).is_none()
+        let (node, directory) = (self.member.id(), self.member.identity.directory);
+        !self.member.knows_live_leader()
+            || member(&**self.member.images.borrow(), node, directory).is_none()
     }
 
     /// Asks the known members, one after the other, until one of them answers whether this node is
     /// a member, and at which address.
     async fn ask_membership(&self) -> Result<(), RunError> {
-        let (node, directory) = (self.id(), self.identity.directory);
+        let member = &self.member;
+        let (node, directory) = (member.id(), member.identity.directory);
         for addr in self.member_addrs() {
-            let channel = self.channel(addr, None);
+            let channel = member.channel(addr, None);
             let request = Request::Member { node, directory };
             match channel.call(request, channel.stretch(MEMBER_ANSWER_LIMIT)).await {
                 Ok(Response::Member(None)) => return Err(RunError::Removed(node)),
-                Ok(Response::Member(Some(peer))) if peer.raft != self.setup.options.raft_addr => {
+                Ok(Response::Member(Some(peer))) if peer.raft != member.setup.options.raft_addr => {
                     return self.reclaim(&peer).await;
                 }
                 Ok(Response::Member(Some(_))) => return Ok(()),
@@ -97,9 +99,9 @@ impl<E: Env> Member<E> {
 
     /// Answers a node that asks whether it is still a member.
     pub(crate) async fn answer_membership(&self, node: NodeId, directory: Uuid) -> Response<E> {
-        match rt::timeout::<E, _>(self.stretch(MEMBER_LIMIT), self.barrier()).await {
+        match self.member.timeout(MEMBER_LIMIT, self.barrier.wait()).await {
             Some(Some(image)) => Response::Member(member(&*image, node, directory).cloned()),
-            _ => Response::NotLeader(self.leader()),
+            _ => Response::NotLeader(self.member.leader()),
         }
     }
 }

@@ -20,6 +20,7 @@ use super::clock::wall;
 use super::error::RunError;
 use super::member::Member;
 use super::rare_events::{NodeEvent, millis_of};
+use super::status::ClusterView;
 use super::timing::PERIODIC_PAUSE;
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
@@ -72,13 +73,18 @@ struct LastLook<I> {
 
 type SharedFile<E> = Arc<TimelineFile<OpenFile<<E as Env>::Disk>>>;
 
-impl<E: Env> Member<E> {
+subject! {
+    /// Finds the events of a started node, and saves them.
+    struct TimelineKeeper(member: Member, view: ClusterView) {}
+}
+
+impl<E: Env> TimelineKeeper<E> {
     /// Awaits `running`, which is the node's whole run, and keeps the timeline meanwhile.
     pub(super) async fn with_timeline(
         &self,
         running: impl Future<Output = Result<(), RunError>> + Send,
     ) -> Result<(), RunError> {
-        let (env, timeline) = (&self.setup.env, &self.setup.timeline);
+        let (env, timeline) = (&self.member.setup.env, &self.member.setup.timeline);
         let release = env!("CARGO_PKG_VERSION").to_owned();
         timeline.note(wall(env), NodeEvent::Start { release });
         let mut last = LastLook {
@@ -141,27 +147,27 @@ impl<E: Env> Member<E> {
     }
 
     async fn open_timeline(&self) -> std::io::Result<SharedFile<E>> {
-        let (env, dir) = (self.setup.env.clone(), self.setup.options.data.clone());
-        let open = self.setup.files.adding(move |name| env.open_disk(&dir, name));
-        let opened = self.setup.env.blocking(move || TimelineFile::open(open(file::NAME)?));
+        let (env, dir) = (self.member.setup.env.clone(), self.member.setup.options.data.clone());
+        let open = self.member.setup.files.adding(move |name| env.open_disk(&dir, name));
+        let opened = self.member.setup.env.blocking(move || TimelineFile::open(open(file::NAME)?));
         let (file, earlier) = opened.await??;
-        self.setup.timeline.inherit(earlier);
+        self.member.setup.timeline.inherit(earlier);
         Ok(Arc::new(file))
     }
 
     /// Writes the unsaved events. After an error, they are only in memory.
     async fn save(&self, file: &SharedFile<E>, syncs: bool) -> std::io::Result<()> {
-        let (events, file) = (self.setup.timeline.take_unsaved(), Arc::clone(file));
+        let (events, file) = (self.member.setup.timeline.take_unsaved(), Arc::clone(file));
         if events.is_empty() {
             return Ok(());
         }
-        self.setup.env.blocking(move || file.write(&events, syncs)).await?
+        self.member.setup.env.blocking(move || file.write(&events, syncs)).await?
     }
 
     /// Notes everything that has happened since the `last` look.
     fn look(&self, last: &mut LastLook<rt::Instant<E>>) {
-        let (at, now) = (rt::now::<E>(), wall(&self.setup.env));
-        let note = |time, event| self.setup.timeline.note(time, event);
+        let (at, now) = (rt::now::<E>(), wall(&self.member.setup.env));
+        let note = |time, event| self.member.setup.timeline.note(time, event);
 
         let late = (at - last.at).saturating_sub(PERIODIC_PAUSE);
         if late >= DELAY_MIN {
@@ -175,7 +181,7 @@ impl<E: Env> Member<E> {
         }
         (last.at, last.wall) = (at, now);
 
-        for seen in self.setup.elections.since(last.terms.1) {
+        for seen in self.member.setup.elections.since(last.terms.1) {
             let term = seen.term;
             if let Some(candidate) = seen.voted_for.filter(|_| term > last.terms.0) {
                 note(seen.began, NodeEvent::Vote { term, candidate });
@@ -186,7 +192,7 @@ impl<E: Env> Member<E> {
                 last.terms.1 = term;
             }
         }
-        for (peer, since, lasted) in self.network.health().take_outages() {
+        for (peer, since, lasted) in self.member.network.health().take_outages() {
             if last.outages.insert(peer, since) != Some(since) {
                 note(since, NodeEvent::LinkLost { peer });
             }
@@ -195,14 +201,16 @@ impl<E: Env> Member<E> {
                 note(Timestamp::from_micros(end), NodeEvent::LinkBack { peer });
             }
         }
-        if let Some((begun, took)) = self.log.writer().take_slowest().filter(|it| it.1 >= SLOW_SYNC)
+        if let Some((begun, took)) =
+            self.member.log.writer().take_slowest().filter(|it| it.1 >= SLOW_SYNC)
         {
             let millis = millis_of(took);
             note(before(now, at - begun.min(at)), NodeEvent::SlowSync { millis, lasted: millis });
         }
 
-        let index = self.log_status().snapshot;
-        let members: BTreeSet<_> = self.other_members().into_iter().map(|(id, _)| id).collect();
+        let index = self.view.log_status().snapshot;
+        let members: BTreeSet<_> =
+            self.member.other_members().into_iter().map(|(id, _)| id).collect();
         let Some((earlier, former)) = last.stored.replace((index, members.clone())) else { return };
         if earlier < index {
             note(now, NodeEvent::Snapshot { index });

@@ -1,7 +1,7 @@
 //! The cluster of a machine with a [`Floor`](yakt_base::machine::Floor) activates the newest version by
 //! itself.
 //!
-//! Each member adds its [`Readiness`] to the report that all others fetch regularly. So every node
+//! Each member adds its `Readiness` to the report that all others fetch regularly. So every node
 //! can say when the upgrade is due, and a new leader does not begin the wait again. The leader asks
 //! once more before it appends the entry, while it admits no member.
 
@@ -11,10 +11,10 @@ use std::time::Duration;
 use yakt_base::machine::Version;
 use yakt_base::program_name::PROGRAM;
 
+use super::Upgrades;
+use super::outlook::{Answer, Obstacle, Outlook, outlook};
 use crate::env::{Env, rt};
 use crate::node::guards::Report;
-use crate::node::member::Member;
-use crate::node::outlook::{Answer, Obstacle, Outlook, Readiness, outlook};
 use crate::node::status::PendingUpgrade;
 use crate::node::timing::{CHANGE_LIMIT, FITNESS_LIMIT};
 use crate::raft::NodeId;
@@ -29,24 +29,12 @@ pub(in crate::node) enum Initiator {
     Leader,
 }
 
-impl<E: Env> Member<E> {
+impl<E: Env> Upgrades<E> {
     /// The newest version of this program, if the cluster is going to activate it by itself.
     fn pending_version(&self) -> Option<Version> {
-        self.setup.floor().filter(|_| self.missing_floor().is_none())?;
-        Some(self.supported().newest).filter(|newest| !self.active_version().includes(*newest))
-    }
-
-    /// The end of this node's report.
-    pub(in crate::node) fn readiness(&self) -> Option<Readiness> {
-        let running = rt::now::<E>() - self.shared.started;
-        self.setup.floor()?;
-        let newest = self.supported().newest;
-        (!self.active_version().includes(newest)).then(|| Readiness {
-            newest,
-            wait: self.setup.options.upgrade_after.saturating_sub(running),
-            hold: self.setup.held_version(),
-            has_fault: self.has_machine_fault(),
-        })
+        self.member.setup.floor().filter(|_| self.member.missing_floor().is_none())?;
+        Some(self.member.supported().newest)
+            .filter(|newest| !self.member.active_version().includes(*newest))
     }
 
     /// `reports` has the members that have answered.
@@ -55,10 +43,10 @@ impl<E: Env> Member<E> {
             Some(report) => report.readiness.map_or(Answer::Current, Answer::Ready),
             None => Answer::Silent,
         };
-        let members = self.last_membership();
+        let members = self.member.last_membership();
         let answers = members.membership().nodes().map(|(node, _)| (*node, answer(*node)));
-        let busy = self.images.borrow().state().upgrade_obstacle();
-        outlook(self.active_version(), newest, &answers.collect(), busy)
+        let busy = self.member.images.borrow().state().upgrade_obstacle();
+        outlook(self.member.active_version(), newest, &answers.collect(), busy)
     }
 
     /// Notes the outlook after a round of `reports`. A leader activates a version that is due.
@@ -69,14 +57,14 @@ impl<E: Env> Member<E> {
     ) -> Option<Duration> {
         let newest = self.pending_version()?;
         let outlook = self.outlook_by(newest, reports);
-        *self.shared.outlook.lock() = Some((outlook.clone(), rt::now::<E>()));
+        *self.outlook.lock() = Some((outlook.clone(), rt::now::<E>()));
         if outlook == Ok(Duration::ZERO)
-            && self.leads()
-            && let Ok(_one_at_a_time) = self.shared.changing_members.try_lock()
+            && self.member.leads()
+            && let Ok(_one_at_a_time) = self.changes.turn().try_lock()
         {
             // The next round repeats an attempt that fails.
             let activation = Box::pin(self.activate_here(newest, Initiator::Leader));
-            rt::timeout::<E, _>(self.stretch(CHANGE_LIMIT), activation).await;
+            self.member.timeout(CHANGE_LIMIT, activation).await;
         }
         // A hold can last for months.
         (!matches!(outlook, Err(Obstacle::Held(..)))).then_some(PENDING_PAUSE)
@@ -85,21 +73,22 @@ impl<E: Env> Member<E> {
     /// Asks all members now. `None` if the cluster activates no version by itself.
     pub(super) async fn present_outlook(&self) -> Option<Outlook> {
         let newest = self.pending_version()?;
-        let reports = self.reports(&self.other_members(), FITNESS_LIMIT).await;
+        let reports = self.guards.reports(&self.member.other_members(), FITNESS_LIMIT).await;
         Some(self.outlook_by(newest, &reports))
     }
 
     /// The outlook of the last round, and the version that it concerns.
     fn known_outlook(&self) -> Option<(Version, Outlook)> {
         let newest = self.pending_version()?;
-        let (outlook, at) = self.shared.outlook.lock().clone()?;
+        let (outlook, at) = self.outlook.lock().clone()?;
         Some((newest, outlook.map(|wait| wait.saturating_sub(rt::now::<E>() - at))))
     }
 
     /// The hold that prevents an upgrade now.
     #[cfg(feature = "http")]
-    pub(in crate::node) async fn present_hold(&self) -> Option<Obstacle> {
-        self.present_outlook().await?.err().filter(|it| matches!(it, Obstacle::Held(..)))
+    pub(in crate::node) async fn present_hold(&self) -> Option<String> {
+        let obstacle = self.present_outlook().await?.err()?;
+        matches!(obstacle, Obstacle::Held(..)).then(|| obstacle.to_string())
     }
 
     /// See [`ClusterStatus::upgrade`](crate::node::ClusterStatus::upgrade).
@@ -115,7 +104,7 @@ impl<E: Env> Member<E> {
 
     /// Advice about an upgrade that waits for an operator, or that a hold fails to prevent.
     pub(in crate::node) fn upgrade_warning(&self) -> Option<String> {
-        if self.setup.floor().is_none() {
+        if self.member.setup.floor().is_none() {
             let newest = self.supported_by_all()?;
             return Some(format!(
                 "every node supports {newest}; `{PROGRAM} upgrade` activates them"
@@ -126,8 +115,8 @@ impl<E: Env> Member<E> {
                 Some(format!("the upgrade to {newest} waits: {obstacle}"))
             }
             (newest, _) => {
-                let active = self.active_version().machine;
-                let held = self.setup.held_version().filter(|held| *held != active)?;
+                let active = self.member.active_version().machine;
+                let held = self.member.setup.held_version().filter(|held| *held != active)?;
                 Some(format!(
                     "the hold of machine version {held} does not prevent the upgrade to {newest}; \
                      to keep the way back, hold the active version {active}"
@@ -138,10 +127,11 @@ impl<E: Env> Member<E> {
 
     /// This program's newest version, if it is not active, and every member has reported it.
     fn supported_by_all(&self) -> Option<Version> {
-        let newest = self.supported().newest;
-        let is_supported = (self.other_members().iter())
-            .all(|(_, peer)| self.reported(peer).is_some_and(|it| it.contains(newest)));
-        let is_new = !self.has_no_command() && !self.active_version().includes(newest);
+        let newest = self.member.supported().newest;
+        let is_supported = (self.member.other_members().iter())
+            .all(|(_, peer)| self.versions.reported(peer).is_some_and(|it| it.contains(newest)));
+        let is_new =
+            !self.member.has_no_command() && !self.member.active_version().includes(newest);
         (is_supported && is_new).then_some(newest)
     }
 }

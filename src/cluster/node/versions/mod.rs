@@ -11,17 +11,40 @@
 //!
 //! | file | subject |
 //! |---|---|
-//! | `reports` | members tell each other their versions |
-//! | `activation` | the upgrade of a running cluster, and the first entry of a new one |
+//! | `outlook` | whether an upgrade is due |
+//! | `activation` | the leader's checks before it appends the entry |
 //! | `floor` | data that is too old to be served |
 //! | `automatic` | the upgrade that needs no command |
 //!
 //! Limit: a node may return to its old program just after it has answered in step 3. It then stops
 //! at the entry, with [`RunError::Incompatible`](super::RunError::Incompatible), and keeps its data.
 
+use parking_lot::Mutex;
+
+use self::outlook::Outlook;
+use super::barrier::ReadBarrier;
+use super::guards::Guards;
+use super::leadership::Leadership;
+use super::member::Member;
+use super::membership::MemberChanges;
+use super::version_reports::VersionReports;
+use super::writes::Writes;
+use crate::env::rt;
+
 mod activation;
 mod automatic;
 mod floor;
-mod reports;
+mod outlook;
 
 pub(super) use automatic::Initiator;
+
+subject! {
+    /// This node's part in the upgrades of its cluster.
+    struct Upgrades(
+        member: Member, leadership: Leadership, barrier: ReadBarrier, writes: Writes,
+        versions: VersionReports, changes: MemberChanges, guards: Guards
+    ) {
+        /// The prospect of the next upgrade after the last round of reports, and that round's time.
+        outlook: Mutex<Option<(Outlook, rt::Instant<E>)>>,
+    }
+}

@@ -13,7 +13,7 @@
 //! A record contains only the results of this node's own calls. A leader calls every member all the
 //! time. A follower seldom calls other nodes, so it may not detect that a peer is gone. After a
 //! failed call, the follower calls that peer again every few seconds until the peer answers
-//! (`node::peers`).
+//! (`node::periodic`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

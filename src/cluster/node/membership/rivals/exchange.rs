@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::sync::Arc;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -9,12 +10,11 @@ use tokio::io::AsyncWriteExt;
 use yakt_base::codec;
 
 use super::card::{Card, Ruling, Stage};
-use super::{ASK_PAUSE, SETTLED_AFTER, SETTLED_PAUSE};
+use super::{ASK_PAUSE, Knowledge, Rival, SETTLED_AFTER, SETTLED_PAUSE};
 use crate::env::{Env, rt};
 use crate::node::error::RunError;
-use crate::node::member::Member;
+use crate::node::membership::Rivals;
 use crate::node::membership::callers::hear_callers;
-use crate::node::rivalry::{Knowledge, Rival};
 use crate::node::timing::IDENTIFY_LIMIT;
 use crate::raft::config::STRANGER_BYTES_MAX;
 use crate::raft::network::message::{CARD_PREFIX, Call, Hello, Request, Response, Return};
@@ -22,18 +22,18 @@ use crate::raft::network::{HELLO_BYTES_MAX, ask, frame};
 use crate::raft::storage::Origin;
 use crate::transport::Wire;
 
-impl<E: Env> Member<E> {
+impl<E: Env> Rivals<E> {
     /// Asks and answers while Raft does not run.
-    pub(super) async fn exchange_cards(&self, listener: &E::Listener) -> Infallible {
-        let member = self.clone();
-        let hear = move |stream| member.clone().answer_only_cards(stream);
-        let hearing = hear_callers::<E, _>(listener, &self.setup.entrance, hear);
+    pub(super) async fn exchange_cards(self: &Arc<Self>, listener: &E::Listener) -> Infallible {
+        let rivals = Arc::clone(self);
+        let hear = move |stream| rivals.clone().answer_only_cards(stream);
+        let hearing = hear_callers::<E, _>(listener, &self.member.setup.entrance, hear);
         match rt::race::<E, _, _>(hearing, self.keep_asking()).await {
             rt::Select2::First(never) | rt::Select2::Second(never) => never,
         }
     }
 
-    async fn answer_only_cards(self, mut stream: Wire<E::Stream>) {
+    async fn answer_only_cards(self: Arc<Self>, mut stream: Wire<E::Stream>) {
         let Ok(Some(_)) = frame::read::<Hello>(&mut stream, HELLO_BYTES_MAX).await else { return };
         // The caller closes the connection after an error, and calls again.
         while let Ok(Some(call)) = frame::read::<Call<E>>(&mut stream, STRANGER_BYTES_MAX).await {
@@ -41,7 +41,7 @@ impl<E: Env> Member<E> {
                 Some(card) => self.answer_card(card),
                 None => Response::Unavailable(format!(
                     "node {} was restored or recovered, and looks for other such nodes",
-                    self.id()
+                    self.member.id()
                 )),
             };
             let Ok(frame) = frame::encode(&Return { number: call.number, response }) else {
@@ -53,10 +53,10 @@ impl<E: Env> Member<E> {
         }
     }
 
-    pub(crate) fn answer_card(&self, bytes: &[u8]) -> Response<E> {
+    pub(in crate::node) fn answer_card(&self, bytes: &[u8]) -> Response<E> {
         match codec::decode_start::<Card>(bytes) {
             Ok(other) => {
-                let is_named = self.setup.options.ensemble.contains(&other.addr);
+                let is_named = self.member.setup.options.ensemble.contains(&other.addr);
                 self.consider(&other, is_named);
                 let own = Card { names_receiver: is_named, ..self.card() };
                 Response::Service(codec::encode_versioned(&own).into())
@@ -84,14 +84,14 @@ impl<E: Env> Member<E> {
 
     /// The addresses at which a rival may run, and the members that lack this node's origin.
     fn addrs_to_ask(&self) -> BTreeSet<String> {
-        let (image, options) = (self.image(), &self.setup.options);
-        let known = self.rivals.knowledge.lock();
+        let (image, options) = (self.member.image(), &self.member.setup.options);
+        let known = self.knowledge.lock();
         let former = known.origin.iter().flat_map(|origin| &origin.former_addrs);
         let mut addrs: BTreeSet<_> =
             former.chain(&options.ensemble).chain(&known.referred).cloned().collect();
         for (id, peer) in image.membership().membership().nodes() {
             // A rival may have taken the address of a member that does not answer.
-            let answers = self.network.health().unreachable(*id).is_none();
+            let answers = self.member.network.health().unreachable(*id).is_none();
             if answers && known.end.is_none() && known.informed.contains(&peer.directory) {
                 addrs.remove(&peer.raft);
             } else {
@@ -104,7 +104,7 @@ impl<E: Env> Member<E> {
     }
 
     async fn send_card(&self, addr: String) {
-        let is_named = self.setup.options.ensemble.contains(&addr);
+        let is_named = self.member.setup.options.ensemble.contains(&addr);
         let own = Card { names_receiver: is_named, ..self.card() };
         let command = Some(codec::encode_versioned_to(CARD_PREFIX.to_vec(), &own).into());
         let answer = self.ask_once(&addr, Request::Propose { command, key: None }).await;
@@ -116,14 +116,14 @@ impl<E: Env> Member<E> {
     }
 
     async fn ask_once(&self, addr: &str, request: Request<E>) -> Option<Response<E>> {
-        let asked = Box::pin(ask(&self.setup.names, addr, request));
-        let answer = rt::timeout::<E, _>(self.stretch(IDENTIFY_LIMIT), asked).await?;
+        let asked = Box::pin(ask(&self.member.setup.names, addr, request));
+        let answer = self.member.timeout(IDENTIFY_LIMIT, asked).await?;
         answer.inspect_err(|error| tracing::debug!(addr, %error, "no rival answers")).ok()
     }
 
     fn consider(&self, other: &Card, is_named: bool) {
         // The lock keeps this node from beginning to serve between its card and its conclusion.
-        let mut known = self.rivals.knowledge.lock();
+        let mut known = self.knowledge.lock();
         let own = self.card_by(&mut known);
         let rival = (other.cluster, other.addr.clone());
         let lost_to = other.origin.as_ref().and_then(|origin| origin.lost_to.clone());
@@ -158,32 +158,32 @@ impl<E: Env> Member<E> {
                 Ruling::Lose => known.lose(rival),
             }
         }
-        self.rivals.changed.notify_one();
+        self.changed.notify_one();
     }
 
     /// The reason for which this node must stop, if there is one.
     pub(super) fn check_rivals(&self) -> Result<(), RunError> {
-        let Some((other, addr)) = &self.rivals.knowledge.lock().end else { return Ok(()) };
-        let (own, addr) = (self.identity.cluster, addr.escape_debug().to_string());
+        let Some((other, addr)) = &self.knowledge.lock().end else { return Ok(()) };
+        let (own, addr) = (self.member.identity.cluster, addr.escape_debug().to_string());
         Err(if *other == own {
-            RunError::Copy { node: self.id(), addr }
+            RunError::Copy { node: self.member.id(), addr }
         } else {
             RunError::Rival { own, addr, other: *other }
         })
     }
 
     pub(super) fn card(&self) -> Card {
-        self.card_by(&mut self.rivals.knowledge.lock())
+        self.card_by(&mut self.knowledge.lock())
     }
 
     fn card_by(&self, known: &mut Knowledge<E>) -> Card {
-        let (image, identity) = (self.image(), self.identity);
+        let (image, identity) = (self.member.image(), self.member.identity);
         let members = image.membership().membership();
         let is_voter = members.voter_ids().any(|voter| voter == identity.node)
             && members
                 .get_node(&identity.node)
                 .is_some_and(|it| it.directory == identity.directory);
-        let has_leader = self.knows_live_leader();
+        let has_leader = self.member.knows_live_leader();
         known.has_seen_leader |= has_leader;
         let has_served = known.origin.as_ref().is_some_and(|it| it.served_since.is_some());
         let stage = match members.voter_ids().count() {
@@ -200,8 +200,8 @@ impl<E: Env> Member<E> {
             permanent_id: image.state().active().permanent_id().unwrap_or(identity.cluster),
             node: identity.node,
             directory: identity.directory,
-            instance: self.setup.instance,
-            addr: self.setup.options.raft_addr.clone(),
+            instance: self.member.setup.instance,
+            addr: self.member.setup.options.raft_addr.clone(),
             stage,
             stamp: image.state().last_stamp(),
             names_receiver: false,

@@ -15,9 +15,14 @@
 //! Limit: rivals that cannot reach each other both serve. When they meet, the loser's writes remain
 //! only in its directories.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join;
+use futures_util::future::{BoxFuture, join};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use uuid::Uuid;
 
 use self::card::Stage;
 use crate::env::Env;
@@ -25,9 +30,8 @@ use crate::env::rt::{self, Select2};
 use crate::node::clock::wall;
 use crate::node::error::RunError;
 use crate::node::member::Member;
-use crate::node::rivalry::Rivals;
 use crate::node::timing::IDENTIFY_LIMIT;
-use crate::raft::storage::Origin;
+use crate::raft::storage::{Origin, OriginStore};
 
 mod card;
 mod exchange;
@@ -54,9 +58,72 @@ const _: () = assert!(
     "a window must cover the slowest answer, and two rounds of a rival"
 );
 
+/// A cluster, and the Raft address of one of its nodes.
+type Rival = (Uuid, String);
+
+/// A node's knowledge of other clusters with its data.
+pub(in crate::node) struct Rivals<E: Env> {
+    member: Arc<Member<E>>,
+    store: OriginStore,
+    knowledge: Mutex<Knowledge<E>>,
+    changed: Notify,
+}
+
+struct Knowledge<E: Env> {
+    origin: Option<Origin>,
+    /// The origin on the disk.
+    saved: Option<Origin>,
+    /// Whether this node has finished the questions of its start.
+    has_asked: bool,
+    has_seen_leader: bool,
+    /// The directories of the members that have the origin.
+    informed: BTreeSet<Uuid>,
+    /// The addresses of the winners that losers have named.
+    referred: BTreeSet<String>,
+    /// A cluster that serves beside this one, and the time of its last card.
+    beside: Option<(Rival, rt::Instant<E>)>,
+    /// The cluster because of which this node stops.
+    end: Option<Rival>,
+}
+
+impl<E: Env> Knowledge<E> {
+    fn lose(&mut self, winner: Rival) {
+        if let Some(origin) = &mut self.origin {
+            origin.lost_to = Some(winner.clone());
+        }
+        self.end = Some(winner);
+    }
+}
+
 impl<E: Env> Rivals<E> {
+    pub(in crate::node) fn new(member: &Arc<Member<E>>, store: OriginStore) -> Self {
+        let knowledge = Knowledge {
+            origin: store.found.clone(),
+            saved: store.found.clone(),
+            has_asked: false,
+            has_seen_leader: false,
+            informed: BTreeSet::new(),
+            referred: BTreeSet::new(),
+            beside: None,
+            end: store.found.as_ref().and_then(|origin| origin.lost_to.clone()),
+        };
+        Self {
+            member: member.clone(),
+            store,
+            knowledge: Mutex::new(knowledge),
+            changed: Notify::new(),
+        }
+    }
+
+    /// Waits until `is_met`. Only one task may wait at a time.
+    async fn until(&self, is_met: fn(&Knowledge<E>) -> bool) {
+        while !is_met(&self.knowledge.lock()) {
+            self.changed.notified().await;
+        }
+    }
+
     /// See [`Node::problems`](crate::node::Node::problems).
-    pub(crate) fn problem(&self) -> Option<String> {
+    pub(in crate::node) fn problem(&self) -> Option<String> {
         let ((cluster, addr), at) = self.knowledge.lock().beside.clone()?;
         (rt::now::<E>() - at < REPORT_MEMORY).then(|| {
             format!(
@@ -65,24 +132,25 @@ impl<E: Env> Rivals<E> {
             )
         })
     }
-}
 
-impl<E: Env> Member<E> {
     /// Looks for rivals, if this node is the only voter of a restored or recovered cluster.
     ///
     /// # Errors
     ///
     /// [`RunError::Rival`] when this node must not serve.
-    pub(crate) async fn ask_before_serving(&self, listener: &E::Listener) -> Result<(), RunError> {
+    pub(in crate::node) async fn ask_before_serving(
+        self: &Arc<Self>,
+        listener: &E::Listener,
+    ) -> Result<(), RunError> {
         self.infer_origin();
-        let (own, window) = (self.card(), self.stretch(ASK_WINDOW));
+        let (own, window) = (self.card(), self.member.stretch(ASK_WINDOW));
         if own.origin.is_some() && matches!(own.stage, Stage::Fresh | Stage::Returning) {
             let deciding = async {
-                let lost = self.rivals.until(|known| known.end.is_some());
+                let lost = self.until(|known| known.end.is_some());
                 if rt::timeout::<E, _>(window, lost).await.is_none()
-                    && let Some(origin) = &mut self.rivals.knowledge.lock().origin
+                    && let Some(origin) = &mut self.knowledge.lock().origin
                 {
-                    origin.served_since.get_or_insert(wall(&self.setup.env));
+                    origin.served_since.get_or_insert(wall(&self.member.setup.env));
                 }
                 self.save_origin().await
             };
@@ -92,7 +160,7 @@ impl<E: Env> Member<E> {
             }
         }
         {
-            let mut known = self.rivals.knowledge.lock();
+            let mut known = self.knowledge.lock();
             if known.end.is_none() {
                 known.has_asked = true;
                 return Ok(());
@@ -107,22 +175,24 @@ impl<E: Env> Member<E> {
     /// cluster is unknown, so it counts as having served: former members then cannot stop it.
     fn infer_origin(&self) {
         let own = self.card();
-        let is_resumed = !self.identity.founder && own.permanent_id != own.cluster;
+        let is_resumed = !self.member.identity.founder && own.permanent_id != own.cluster;
         if own.origin.is_none() && own.stage == Stage::Fresh && is_resumed {
-            let served_since = Some(wall(&self.setup.env));
+            let served_since = Some(wall(&self.member.setup.env));
             let origin = Origin { cluster: own.cluster, served_since, ..Origin::default() };
-            self.rivals.knowledge.lock().origin = Some(origin);
+            self.knowledge.lock().origin = Some(origin);
         }
     }
 
-    /// Like [`run`](Self::run), but also stops because of a rival.
-    pub(crate) async fn run_unrivalled(&self, listener: E::Listener) -> Result<(), RunError> {
-        let mut running = Box::pin(self.run(listener));
+    /// Awaits `running`, which is the node's run, and stops the node because of a rival.
+    pub(in crate::node) async fn run_unrivalled(
+        self: &Arc<Self>,
+        mut running: BoxFuture<'_, Result<(), RunError>>,
+    ) -> Result<(), RunError> {
         let watched = match rt::race::<E, _, _>(running.as_mut(), self.watch_rivals()).await {
             Select2::First(result) => return result,
             Select2::Second(watched) => watched,
         };
-        self.setup.stop();
+        self.member.setup.stop();
         // The save is polled first, while the database is still open.
         let stopping = join(self.save_origin(), running);
         let (saved, stopped) = match rt::race::<E, _, _>(stopping, self.keep_asking()).await {
@@ -130,10 +200,10 @@ impl<E: Env> Member<E> {
             Select2::Second(never) => match never {},
         };
         watched.and(saved).and(stopped)?;
-        match self.setup.listen().await {
+        match self.member.setup.listen().await {
             Ok(listener) => {
                 let telling = Box::pin(self.exchange_cards(&listener));
-                rt::timeout::<E, _>(self.stretch(ASK_WINDOW), telling).await;
+                self.member.timeout(ASK_WINDOW, telling).await;
             }
             Err(error) => tracing::warn!(%error, "cannot tell other nodes why this one stops"),
         }
@@ -142,24 +212,24 @@ impl<E: Env> Member<E> {
 
     /// Returns when this node must stop.
     async fn watch_rivals(&self) -> Result<(), RunError> {
-        self.rivals.until(|known| known.origin.is_some()).await;
+        self.until(|known| known.origin.is_some()).await;
         // A stopping node may have closed its database.
-        if !self.setup.is_stopping() {
+        if !self.member.setup.is_stopping() {
             self.save_origin().await?;
         }
-        let lost = self.rivals.until(|known| known.end.is_some());
+        let lost = self.until(|known| known.end.is_some());
         rt::race::<E, _, _>(lost, self.keep_asking()).await;
         Ok(())
     }
 
     async fn save_origin(&self) -> Result<(), RunError> {
         let changed = {
-            let known = self.rivals.knowledge.lock();
+            let known = self.knowledge.lock();
             known.origin.clone().filter(|_| known.origin != known.saved)
         };
         if let Some(origin) = changed {
-            self.rivals.store.save(&self.setup.env, origin.clone()).await?;
-            self.rivals.knowledge.lock().saved = Some(origin);
+            self.store.save(&self.member.setup.env, origin.clone()).await?;
+            self.knowledge.lock().saved = Some(origin);
         }
         Ok(())
     }

@@ -11,7 +11,7 @@
 
 use std::collections::VecDeque;
 
-use super::error::ProposeError;
+use crate::node::error::ProposeError;
 use crate::raft::Term;
 
 /// A measurement is repeated after this many log entries, so that it includes the growth that

@@ -4,22 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use yakt_base::machine::Version;
 
+use crate::node::guards::Readiness;
 use crate::raft::NodeId;
-
-/// A member's part in the next upgrade. It ends the member's report while its program supports a
-/// version that is not active. Readers ignore further bytes, so fields can be appended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Readiness {
-    pub(super) newest: Version,
-    /// The time until the member's process has run long enough.
-    pub(super) wait: Duration,
-    /// The version of the machine that the member holds.
-    pub(super) hold: Option<u32>,
-    pub(super) has_fault: bool,
-}
 
 /// The answer of one member.
 #[derive(Clone, Copy, Debug)]
