@@ -11,7 +11,7 @@ use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, 
 use yakt::machine::{Replicated, Timestamp};
 use yakt::metadata::{BrokerId, LeaderChoice, RackId, SecurityProtocol, Uuid};
 use yakt_metadata::{
-    Audience, Command, CreatePartition, CreateTopic, RegisterBroker, RegisterProducer,
+    Audience, Changes, Command, CreatePartition, CreateTopic, RegisterBroker, RegisterProducer,
     SnapshotKind, State, UpdateBroker,
 };
 
@@ -168,7 +168,7 @@ fn answers(c: &mut Criterion) {
         let state = &cluster.state;
         group.bench_function(BenchmarkId::new("diff of 10 changes", records), |b| {
             b.iter(|| {
-                state.changes_since(state.last_stamp(), before, Audience::Broker).expect("recent")
+                Changes::since(state, state.last_stamp(), before, Audience::Broker).expect("recent")
             });
         });
         for (name, audience) in

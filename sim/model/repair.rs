@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use yakt_base::machine::Timestamp;
 use yakt_controller::kafka::inspect::Proposed;
 use yakt_metadata::{
-    ChosenLeader, ChosenLeaders, Command, ElectLeaders, Election, ElectionCause, Revival,
+    ChosenLeader, ChosenLeaders, Command, ElectLeaders, Election, ElectionCause, PartitionRepair,
 };
 
 use super::marks::FormerPlace;
@@ -13,18 +13,18 @@ use super::partitions::Partition;
 use super::{Answer, Model};
 
 impl Model {
-    pub(super) fn repair(&mut self, all: &[Revival]) -> Answer {
-        let repaired = all.iter().filter_map(|it| self.revive(it)).count();
+    pub(super) fn repair(&mut self, all: &[PartitionRepair]) -> Answer {
+        let repaired = all.iter().filter_map(|it| self.repair_one(it)).count();
         if repaired == 0 { Err("stale_partition_epoch") } else { Ok(None) }
     }
 
-    fn revive(&mut self, change: &Revival) -> Option<()> {
-        let (at, mut next) = self.revived(change)?;
+    fn repair_one(&mut self, change: &PartitionRepair) -> Option<()> {
+        let (at, mut next) = self.repaired(change)?;
         next.settle();
         self.put(at, next).then_some(())
     }
 
-    fn revived(&self, change: &Revival) -> Option<(usize, Partition)> {
+    fn repaired(&self, change: &PartitionRepair) -> Option<(usize, Partition)> {
         let (at, leader) =
             (self.partition(change.topic, change.partition_id).ok()?, change.leader.get());
         let before = &self.partitions[at];
@@ -77,9 +77,14 @@ impl Model {
             };
             for (id, is_proven) in it.replicas.iter().flat_map(|id| [(*id, false), (*id, true)]) {
                 let (partition_epoch, leader) = (it.epoch.try_into().ok()?, id.try_into().ok()?);
-                let revival =
-                    Revival { topic, partition_id, partition_epoch, leader, replicas: None };
-                all.push(vec![ChosenLeader { revival, logs: vec![], is_proven }]);
+                let repair = PartitionRepair {
+                    topic,
+                    partition_id,
+                    partition_epoch,
+                    leader,
+                    replicas: None,
+                };
+                all.push(vec![ChosenLeader { repair, logs: vec![], is_proven }]);
             }
         }
         let command = |choices| {
@@ -91,12 +96,12 @@ impl Model {
     }
 
     fn install(&mut self, change: &ChosenLeaders, choice: &ChosenLeader) -> Option<usize> {
-        let (at, mut next) = self.revived(&choice.revival)?;
+        let (at, mut next) = self.repaired(&choice.repair)?;
         let before = &self.partitions[at];
         let runs = |id: &u32| self.runs(before, *id);
-        let regained = self.former_place(before, choice.revival.leader.get()).filter(|_| {
+        let regained = self.former_place(before, choice.repair.leader.get()).filter(|_| {
             choice.is_proven
-                && !self.rescue.witnesses.contains(&(before.key(), choice.revival.leader.get()))
+                && !self.rescue.witnesses.contains(&(before.key(), choice.repair.leader.get()))
         });
         let is_usual = self.is_election_due(before.key())
             || (regained > Some(FormerPlace::Behind) && before.replicas.iter().all(runs));
@@ -109,8 +114,8 @@ impl Model {
             .all(|stamp| stamp <= change.asked.micros());
         let complete = if before.isr.is_empty() { &before.elr } else { &before.isr };
         if regained == Some(FormerPlace::Complete)
-            || complete.contains(&choice.revival.leader.get())
-            || self.is_intact(before, choice.revival.leader.get())
+            || complete.contains(&choice.repair.leader.get())
+            || self.is_intact(before, choice.repair.leader.get())
         {
             next.recovering = before.recovering;
         }

@@ -5,9 +5,11 @@
 //!
 //! A change of [`FEATURES`] needs a new [version](yakt_base::machine::Machine::VERSION).
 
-use super::migrate::rules::Rule;
-use super::state::State;
-pub use super::value::{ELR_VERSION, METADATA_VERSION};
+/// The feature that selects the formats of Kafka's records.
+pub const METADATA_VERSION: &str = "metadata.version";
+
+/// The feature of eligible leader replicas (KIP-966).
+pub const ELR_VERSION: &str = "eligible.leader.replicas.version";
 
 /// The feature by which brokers learn the controllers from the metadata (KIP-853).
 pub const KRAFT_VERSION: &str = "kraft.version";
@@ -66,7 +68,7 @@ pub const FEATURES: &[Feature] = &[
 ];
 
 /// All features in Kafka mode, sorted by name.
-const KAFKA_FEATURES: &[Feature] = &[
+pub(super) const KAFKA_FEATURES: &[Feature] = &[
     Feature::lossless(ELR_VERSION, 1, 1, 0),
     Feature::lossless("group.version", 1, 1, 1),
     Feature::lossless(KRAFT_VERSION, 1, 1, 1),
@@ -93,7 +95,7 @@ pub(super) fn levels_at(metadata: u16) -> [(&'static str, u16); 6] {
 }
 
 /// The features of Kafka mode in version 2 of the machine.
-const FIRST_KAFKA_FEATURES: &[Feature] = &[
+pub(super) const FIRST_KAFKA_FEATURES: &[Feature] = &[
     Feature::lossless("group.version", 1, 1, 1),
     Feature::lossless(KRAFT_VERSION, 1, 1, 1),
     Feature::lossless(METADATA_VERSION, 25, 29, 25),
@@ -116,39 +118,5 @@ impl Feature {
     /// Whether this release supports `level`.
     pub const fn supports(&self, level: u16) -> bool {
         level == 0 || (self.level_min <= level && level <= self.level_max)
-    }
-}
-
-impl State {
-    /// The features whose levels this cluster can set, sorted by name. Kafka mode has more features
-    /// and other levels than [`FEATURES`].
-    pub const fn known_features(&self) -> &'static [Feature] {
-        match self.kafka {
-            Some(_) if self.rules.has(Rule::KafkaLevels) => KAFKA_FEATURES,
-            Some(_) => FIRST_KAFKA_FEATURES,
-            None => FEATURES,
-        }
-    }
-
-    /// Whether Kafka mode is on, with the commands and levels of version 3.
-    pub(super) const fn has_kafka_levels(&self) -> bool {
-        self.kafka.is_some() && self.rules.has(Rule::KafkaLevels)
-    }
-
-    /// Whether `metadata.version` is at least at this [`level`].
-    pub fn has_level(&self, level: u16) -> bool {
-        self.features.metadata_level.unwrap_or_else(|| self.feature_level(METADATA_VERSION))
-            >= level
-    }
-
-    /// Whether partitions keep eligible leader replicas.
-    pub(crate) const fn keeps_elr(&self) -> bool {
-        self.kafka.is_some() && self.features.elr_level > 0
-    }
-
-    /// The level at which the cluster uses a feature. 0 for an unknown feature.
-    pub fn feature_level(&self, name: &str) -> u16 {
-        let initial = Feature::named(name).map_or(0, |feature| feature.level_initial);
-        self.features.get(name).map_or(initial, |feature| feature.fields.feature_level)
     }
 }

@@ -45,11 +45,12 @@
 //! | `machine` | the implementation of `Machine` |
 //! | `stored` | the bytes of commands and replies |
 //! | `size` | the size of the state, for the quota |
-//! | `view` | snapshots, diffs, lists, and batches for watchers |
 //! | `decide` | the rules by which a command is accepted or refused |
+//! | `view` | snapshots, diffs, lists, and batches for watchers |
 //! | `security` | the form and the meaning of ACLs, client quotas and SCRAM credentials |
-//! | `config`, `feature` | the tables of Kafka's configs and features, and the values in force |
+//! | `config` | the tables of Kafka's configs, and the values in force |
 //! | `state` | the objects, their indexes, and the form of a snapshot |
+//! | `feature` | the tables of Kafka's features |
 //! | `command`, `record`, `rejection`, `reply` | the input and the outputs |
 //! | `random` | the pseudo-random numbers of a placement |
 //! | `value`, `limits` | checked values and their limits |
@@ -94,15 +95,16 @@ pub use self::command::{
     CreatePartitions, CreateTopic, DeleteTopic, DivergentFetch, ElectLeaders, Election,
     ElectionCause, ElectionRule, Fact, Fallbacks, Finding, Harm, HealChange, HealSettings,
     Incarnation, Inherited, IsrMember, JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace,
-    JobScope, KafkaResource, KafkaVoter, Layout, LeaderChoice, LogEnd, Original, Parcel,
-    PartitionChange, Piece, Position, ReassignPartition, RegisterBroker, RegisterProducer,
-    ReplicaDirectory, Revival, ScopedGoal, Session, Submission, Switch, TokenPeriod,
+    JobScope, KafkaResource, KafkaVoter, Layout, LeaderChoice, LogEnd, Original, PartitionChange,
+    PartitionRepair, Piece, Position, ReassignPartition, RegisterBroker, RegisterProducer,
+    ReplicaDirectory, ScopedGoal, Session, Submission, Switch, TokenPeriod, TransferPiece,
     UnregisterBroker, UpdateBroker, UpdateFeature,
 };
 pub use self::config::{
-    ConfigDefinition, ConfigDescription, ConfigSource, ConfigType, check_metrics_request,
-    config_definition, config_definitions, is_secret, stored_number,
+    ConfigDefinition, ConfigDescription, ConfigSource, ConfigType, ConfigsInForce,
+    check_metrics_request, config_definition, config_definitions, is_secret, stored_number,
 };
+pub use self::decide::{DryRun, kafka_obstacles, throttle_of_copy};
 pub use self::feature::{ELR_VERSION, FEATURES, KRAFT_VERSION, METADATA_VERSION, level};
 pub use self::guard_rails::{GuardRails, GuardRailsChange, is_internal};
 pub use self::record::{
@@ -116,12 +118,13 @@ pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
 pub use self::reply::{Outcome, Reply};
 #[cfg(feature = "inspect")]
 pub use self::state::bookkeeping::{Bookkeeping, KeptHealing, KeptJob};
-pub use self::state::history::{Action, Kind};
+pub use self::state::history::{Action, Kind, Subject};
 #[cfg(feature = "inspect")]
 pub use self::state::unrecorded::Unrecorded;
 pub use self::state::{
-    Divergence, Entry, Healing, JobState, KafkaMode, PartitionEntry, PartitionKey, Phase,
-    Restraint, Row, SealProof, Standing, State, StoredJob, Succession, TopicEntry, seal_end,
+    Divergence, Entry, Healing, Inheritor, JobState, KafkaMode, MinIsr, PartitionEntry,
+    PartitionKey, Phase, ReplicaMoves, Restraint, Row, SealProof, Standing, State, StoredJob,
+    Succession, TopicEntry, has_leapt_since, seal_end,
 };
 pub(crate) use self::state::{Flight, PartitionTroubles};
 pub use self::value::{
@@ -134,7 +137,7 @@ pub use self::value::{
 pub use self::view::history::{ChangedValue, HistoryEntry, HistoryPage, HistoryQuery};
 pub use self::view::{
     Audience, Batch, Census, Changes, Deleted, DeletedBroker, DeletedPartition, DeletedTopic,
-    Deletions, Diff, EndangeredPartition, Forecast, Image, Mandate, PartitionHealth, Racks,
-    Records, StopEffect, Vacancy,
+    Deletions, Diff, EndangeredPartition, Forecast, Image, ListedPartition, Mandate,
+    PartitionHealth, Racks, Records, StopEffect, Vacancy,
 };
 pub(crate) use yakt_base::machine::Timestamp;

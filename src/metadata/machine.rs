@@ -7,12 +7,16 @@ use yakt_base::machine::predecessor::Predecessor;
 use yakt_base::machine::{Applicant, Floor, Machine, Progress, Version};
 use yakt_base::probe::buggify;
 
-use super::decide::{Decision, PART_PARTITIONS, decide, decide_after_search, mend};
+use super::decide::{
+    Decision, DryRun, PART_PARTITIONS, decide, decide_after_search, kafka_findings, mend,
+};
 use super::migrate::rules::{FLOOR, Rule, VERSION};
-use super::state::{Entry, State, kraft_version};
+use super::migrate::upgrade::adopt_rules;
+use super::size::SizeEstimate;
+use super::state::{Entry, EventDrafter, InvariantCheck, State, kraft_version, resume_after_loss};
 use super::{
-    Command, Layout, Outcome, Parcel, Phase, Position, Rejection, RejectionCode, Reply, Submission,
-    Switch, Timestamp, stored,
+    Command, Layout, Outcome, Phase, Position, Rejection, RejectionCode, Reply, Submission, Switch,
+    Timestamp, TransferPiece, stored,
 };
 
 /// A command that creates at most this many partitions takes less than a millisecond.
@@ -28,87 +32,92 @@ impl State {
         decide(self, now, submission).map(|decision| self.reply(now, decision.into_answer()))
     }
 
+    pub const fn dry_run(&self) -> DryRun<'_> {
+        DryRun(self)
+    }
+
     /// The reply to a command whose main object is `answer`.
     fn reply(&self, now: Timestamp, answer: Option<Entry>) -> Reply {
         match answer.and_then(|entry| entry.record()) {
             Some(record) => Reply::Record(record),
-            None if self.rules.has(Rule::BareReplies) => Reply::Done(now),
+            None if self.rules().has(Rule::BareReplies) => Reply::Done(now),
             None => Reply::Record(kraft_version(now).into()),
         }
     }
 
     /// Whether the active version has `command`.
     pub fn knows(&self, command: &Command) -> bool {
-        command.version() <= self.rules.0
+        command.version() <= self.rules().0
     }
+}
 
-    /// Begins to turn Kafka mode on. The search for obstacles reads the whole state, in parts.
-    fn begin_enabling(
-        &mut self,
-        now: Timestamp,
-        cluster_id: String,
-        level: Option<u16>,
-    ) -> Progress<Self> {
-        let mut findings = self.kafka_findings().peekable();
-        let size = if buggify!("obstacles are sought in tiny parts") { 1 } else { PART_FINDINGS };
-        let mut part = move |state: &mut Self| {
-            let obstacle = findings.by_ref().take(size).flatten().next();
-            (obstacle.is_some() || findings.peek().is_none()).then(|| {
-                let decision = decide_after_search(state, now, &cluster_id, level, obstacle)?;
-                let answer = decision.take_all(state, now);
-                Ok(state.reply(now, answer))
-            })
-        };
-        part(self).map_or_else(|| Progress::More(Box::new(part)), Progress::Done)
+/// Applies the first part of a command.
+fn carry_out(state: &mut State, now: Timestamp, submission: &Submission) -> Progress<State> {
+    if let Command::Found { cluster_id, level, only_if_unused: false } = &submission.command
+        && state.kafka().is_none()
+    {
+        return begin_enabling(state, now, cluster_id.clone(), *level);
     }
-
-    /// Begins to apply a parcel, one piece in each part. A bad record undoes all of them.
-    fn begin_inheriting(
-        &mut self,
-        now: Timestamp,
-        snapshot: Option<Position>,
-        parcel: &Parcel,
-    ) -> Progress<Self> {
-        let (before, mut pieces) = (self.clone(), self.take_pieces(parcel));
-        if let Some(end) = snapshot {
-            self.clear_for_snapshot(now, end);
+    match (decide(state, now, submission), &submission.command) {
+        (Err(rejection), _) => Progress::Done(Err(rejection)),
+        (Ok(_), Command::Switch { step: Switch::Inherit { snapshot, transfer, .. }, .. }) => {
+            begin_inheriting(state, now, *snapshot, transfer)
         }
-        let mut part = move |state: &mut Self| {
-            if let Some(Err(reason)) = pieces.pop_front().map(|it| state.inherit_piece(now, &it)) {
-                *state = before.clone();
-                return Some(Err(Rejection::new(RejectionCode::HarmsKafka, reason)));
-            }
-            pieces.is_empty().then(|| Ok(state.reply(now, None)))
-        };
-        part(self).map_or_else(|| Progress::More(Box::new(part)), Progress::Done)
+        (Ok(decision), _) => begin_decided(state, now, decision),
     }
+}
 
-    /// Applies the first part of a command.
-    fn carry_out(&mut self, now: Timestamp, submission: &Submission) -> Progress<Self> {
-        if let Command::Found { cluster_id, level, only_if_unused: false } = &submission.command
-            && self.kafka.is_none()
-        {
-            return self.begin_enabling(now, cluster_id.clone(), *level);
-        }
-        match (decide(self, now, submission), &submission.command) {
-            (Err(rejection), _) => Progress::Done(Err(rejection)),
-            (Ok(_), Command::Switch { step: Switch::Inherit { snapshot, parcel, .. }, .. }) => {
-                self.begin_inheriting(now, *snapshot, parcel)
-            }
-            (Ok(decision), _) => self.begin_decided(now, decision),
-        }
-    }
+/// Begins to turn Kafka mode on. The search for obstacles reads the whole state, in parts.
+fn begin_enabling(
+    state: &mut State,
+    now: Timestamp,
+    cluster_id: String,
+    level: Option<u16>,
+) -> Progress<State> {
+    let mut findings = kafka_findings(state).peekable();
+    let size = if buggify!("obstacles are sought in tiny parts") { 1 } else { PART_FINDINGS };
+    let mut part = move |state: &mut State| {
+        let obstacle = findings.by_ref().take(size).flatten().next();
+        (obstacle.is_some() || findings.peek().is_none()).then(|| {
+            let decision = decide_after_search(state, now, &cluster_id, level, obstacle)?;
+            let answer = decision.take_all(state, now);
+            Ok(state.reply(now, answer))
+        })
+    };
+    part(state).map_or_else(|| Progress::More(Box::new(part)), Progress::Done)
+}
 
-    /// Applies the first part of a decision.
-    fn begin_decided(&mut self, now: Timestamp, mut decision: Decision) -> Progress<Self> {
-        // Simulated commands are small, so only a tiny part splits them. Each node may choose its
-        // own size, because the size must not change the result.
-        let size = if buggify!("a command is applied in tiny parts") { 1 } else { PART_PARTITIONS };
-        let mut part = move |state: &mut Self| {
-            decision.take_part(state, now, size).map(|answer| Ok(state.reply(now, answer)))
-        };
-        part(self).map_or_else(|| Progress::More(Box::new(part)), Progress::Done)
+/// Begins to apply a transfer, one piece in each part. A bad record undoes all of them.
+fn begin_inheriting(
+    state: &mut State,
+    now: Timestamp,
+    snapshot: Option<Position>,
+    transfer: &TransferPiece,
+) -> Progress<State> {
+    let (before, mut pieces) = (state.clone(), state.inheritor().take_pieces(transfer));
+    if let Some(end) = snapshot {
+        state.inheritor().clear_for_snapshot(now, end);
     }
+    let mut part = move |state: &mut State| {
+        let inherited = pieces.pop_front().map(|it| state.inheritor().inherit_piece(now, &it));
+        if let Some(Err(reason)) = inherited {
+            *state = before.clone();
+            return Some(Err(Rejection::new(RejectionCode::HarmsKafka, reason)));
+        }
+        pieces.is_empty().then(|| Ok(state.reply(now, None)))
+    };
+    part(state).map_or_else(|| Progress::More(Box::new(part)), Progress::Done)
+}
+
+/// Applies the first part of a decision.
+fn begin_decided(state: &mut State, now: Timestamp, mut decision: Decision) -> Progress<State> {
+    // Simulated commands are small, so only a tiny part splits them. Each node may choose its
+    // own size, because the size must not change the result.
+    let size = if buggify!("a command is applied in tiny parts") { 1 } else { PART_PARTITIONS };
+    let mut part = move |state: &mut State| {
+        decision.take_part(state, now, size).map(|answer| Ok(state.reply(now, answer)))
+    };
+    part(state).map_or_else(|| Progress::More(Box::new(part)), Progress::Done)
 }
 
 impl Machine for State {
@@ -135,14 +144,14 @@ impl Machine for State {
 
     /// The last part adds the command to the history.
     fn begin(&mut self, now: Timestamp, submission: &Submission) -> Progress<Self> {
-        self.open_event(submission);
-        match self.carry_out(now, submission) {
+        EventDrafter(self).open(submission);
+        match carry_out(self, now, submission) {
             Progress::Done(outcome) => {
-                self.close_event(now, outcome.is_ok());
+                EventDrafter(self).close(now, outcome.is_ok());
                 Progress::Done(outcome)
             }
             Progress::More(mut part) => Progress::More(Box::new(move |state| {
-                part(state).inspect(|outcome| state.close_event(now, outcome.is_ok()))
+                part(state).inspect(|outcome| EventDrafter(state).close(now, outcome.is_ok()))
             })),
         }
     }
@@ -165,7 +174,7 @@ impl Machine for State {
     }
 
     fn applicant<'a>(&self, submission: &'a Submission) -> Option<Applicant<'a>> {
-        let author = submission.author.as_ref().filter(|_| self.rules.has(Rule::OwnedKeys))?;
+        let author = submission.author.as_ref().filter(|_| self.rules().has(Rule::OwnedKeys))?;
         let deletes =
             matches!(submission.command, Command::DeleteTopic(_) | Command::UnregisterBroker(_));
         Some(Applicant {
@@ -175,11 +184,11 @@ impl Machine for State {
     }
 
     fn upgrade_to(&mut self, now: Timestamp, version: u32) {
-        self.adopt_rules(now, version);
+        adopt_rules(self, now, version);
     }
 
     fn note_upgrade(&mut self, now: Timestamp, before: Version, after: Version) {
-        self.record_upgrade(now, before, after);
+        EventDrafter(self).record_upgrade(now, before, after);
     }
 
     fn upgrade_obstacle(&self) -> Option<&'static str> {
@@ -189,33 +198,24 @@ impl Machine for State {
     }
 
     fn hashed_refusal(&self, output: &[u8]) -> Option<u32> {
-        let code = self.rules.has(Rule::HashedCodes).then(|| stored::refusal_in(output))??;
+        let code = self.rules().has(Rule::HashedCodes).then(|| stored::refusal_in(output))??;
         Some(code as u32)
     }
 
     fn note_command_term(&mut self, term: u64) {
-        self.term = term;
+        self.set_term(term);
     }
 
     fn resume_after_loss(&mut self, now: Timestamp) {
         let is_rescue = matches!(self.phase(), Phase::Rescuing(_));
-        self.resume_succession();
-        // A shadow has lost nothing that it cannot fetch again.
-        if self.phase() == Phase::Shadow {
-            self.give_up_jobs(now);
-        } else {
-            self.skip_offsets(now);
-            self.forget_silences();
-            self.pause_jobs(now);
-            self.resume_kafka(now);
-        }
+        resume_after_loss(self, now);
         if is_rescue {
             mend(self, now);
         }
     }
 
     fn predecessor(snapshot: Option<&[u8]>) -> Result<Box<dyn Predecessor>, DecodeError> {
-        Ok(Box::new(super::migrate::format_1::State::decode(snapshot)?))
+        Ok(Box::new(super::migrate::format_1::LegacyState::decode(snapshot)?))
     }
 
     fn object_count(&self) -> usize {
@@ -223,18 +223,18 @@ impl Machine for State {
     }
 
     fn work_done(&self) -> u64 {
-        self.work
+        self.work()
     }
 
     fn state_bytes(&self) -> u64 {
-        self.estimated_bytes() as u64
+        SizeEstimate(self).bytes() as u64
     }
 
     fn growth_bytes(&self, submission: &Submission) -> u64 {
-        self.estimated_growth(&submission.command) as u64
+        SizeEstimate(self).growth(&submission.command) as u64
     }
 
     fn check_invariants(&self, now: Timestamp) -> Result<(), String> {
-        self.check(now)
+        InvariantCheck(self).check(now)
     }
 }

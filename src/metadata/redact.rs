@@ -1,8 +1,8 @@
 //! The state, the commands and the history without secrets, for a report.
 //!
 //! A secret gets the same stand-in everywhere, so the commands still apply to the state. The value
-//! of a config stays only if Kafka defines the config, and not as a password. The matches here name
-//! every variant, so a new command or record does not compile before it has its rule.
+//! of a config stays only if Kafka defines the config, and not as a password. The matches here and
+//! in `Command::conceal` name every variant, so a new one does not compile before it has its rule.
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
@@ -10,12 +10,13 @@ use yakt_base::access::Secret;
 use yakt_base::machine::Machine;
 use yakt_base::redact::{HIDDEN, Redaction, Redactor, without_credentials};
 
+use super::command::Concealer;
 use super::config::is_plain;
-use super::state::Concealer;
+use super::state::history::History;
 use super::{
-    ClientConfig, Command, ConfigChange, ConfigOperation, ConfigRecord, ConfigResource,
-    ConfigValue, DelegationToken, Fact, Fallbacks, HistoryPage, HistoryQuery, KafkaResource, Kind,
-    Piece, ResourceType, ScramKeys, SecurityRecord, State, Switch, stored,
+    ClientConfig, ConfigChange, ConfigOperation, ConfigRecord, ConfigValue, DelegationToken, Fact,
+    Fallbacks, HistoryPage, HistoryQuery, Kind, Piece, ResourceType, ScramKeys, SecurityRecord,
+    State, Switch, stored,
 };
 
 /// The configs of groups and of client metrics whose values are words, by the ends of their names.
@@ -29,7 +30,7 @@ impl Redaction<Self> for State {
     fn command(bytes: &Bytes, redactor: &mut Redactor) -> Result<(Bytes, String), String> {
         let original = stored::decode(bytes).map_err(|error| error.to_string())?;
         let mut clean = original.clone();
-        Secrets(redactor).command(&mut clean.command);
+        clean.command.conceal(&mut Secrets(redactor));
         let author = clean.author.as_ref().map(|it| format!(" by {:?}", it.name));
         let text = format!("{:?}{}", clean.command, author.unwrap_or_default());
         // A command without a secret keeps the form of its version.
@@ -41,12 +42,12 @@ impl Redaction<Self> for State {
     }
 }
 
-impl State {
+impl History {
     /// The last entries of the history, without secrets.
-    pub fn redacted_history(&self, redactor: &mut Redactor) -> Result<HistoryPage, String> {
+    pub fn redacted_page(&self, redactor: &mut Redactor) -> Result<HistoryPage, String> {
         let limit = Some(HistoryQuery::LIMIT_MAX);
         let query = HistoryQuery { routine: true, limit, ..HistoryQuery::default() };
-        let (mut page, mut secrets) = (self.history_page(&query, true)?, Secrets(redactor));
+        let (mut page, mut secrets) = (self.page(&query, true)?, Secrets(redactor));
         for entry in &mut page.entries {
             let kind = Kind::parse(&entry.kind)?;
             if kind == Kind::Token {
@@ -76,13 +77,6 @@ impl State {
 
 struct Secrets<'a>(&'a mut Redactor);
 
-const fn type_of(resource: &ConfigResource) -> ResourceType {
-    match resource {
-        ConfigResource::Topic(_) => ResourceType::Topic,
-        ConfigResource::Broker(_) => ResourceType::Broker,
-    }
-}
-
 impl Secrets<'_> {
     /// The stand-in for a value of the config `name`. Without an `owner`, it is a client's config.
     fn text(&mut self, owner: Option<ResourceType>, name: &str, value: &str) -> String {
@@ -101,7 +95,9 @@ impl Secrets<'_> {
         self.0.learn(value);
         HIDDEN.to_owned()
     }
+}
 
+impl Concealer for Secrets<'_> {
     fn value(&mut self, owner: Option<ResourceType>, name: &str, value: &mut ConfigValue) {
         let text = self.text(owner, name, value.as_str());
         if text != value.as_str() {
@@ -127,81 +123,11 @@ impl Secrets<'_> {
         *id = format!("token-{:010x}", xxh3_64(id.as_bytes()) >> 24);
     }
 
-    fn command(&mut self, command: &mut Command) {
-        use Command as C;
-        match command {
-            C::AlterConfigs(it) => self.changes(Some(type_of(&it.resource)), &mut it.changes),
-            C::CreateTopic(it) => {
-                for (name, value) in &mut it.configs {
-                    self.value(Some(ResourceType::Topic), name.as_str(), value);
-                }
-            }
-            C::AlterKafkaConfigs { resource, changes, .. }
-            | C::ForwardConfigs { resource, changes, .. } => {
-                let owner = match resource {
-                    KafkaResource::Cluster(resource) => Some(type_of(resource)),
-                    KafkaResource::Client(_) => None,
-                };
-                self.changes(owner, changes);
-            }
-            C::AlterScram { changes, .. } => {
-                changes.iter_mut().filter_map(|(_, keys)| keys.as_mut()).for_each(blank);
-            }
-            C::CreateToken(token) => self.token(token),
-            C::AlterToken { id, .. } => self.token_id(id),
-            C::NoteSettings(settings) => self.fallbacks(settings),
-            C::Switch { step, .. } => self.switch(step),
-            C::RegisterBroker(_)
-            | C::UpdateBroker(_)
-            | C::UnregisterBroker(_)
-            | C::CreatePartition(_)
-            | C::RegisterProducer(_)
-            | C::FenceBroker(_)
-            | C::UnfenceBroker(_)
-            | C::BeginShutdown(_)
-            | C::AlterPartition(_)
-            | C::ElectLeaders(_)
-            | C::ReassignPartition(_)
-            | C::CreatePartitions(_)
-            | C::DeleteTopic(_)
-            | C::AllocateProducerIds(_)
-            | C::UpdateFeature(_)
-            | C::Announce(_)
-            | C::Retire(_)
-            | C::FailDirectories { .. }
-            | C::AssignDirectories { .. }
-            | C::UpdateFeatures(_)
-            | C::ReassignEqually(_)
-            | C::AlterAcls { .. }
-            | C::AlterQuotas { .. }
-            | C::Found { .. }
-            | C::Register { .. }
-            | C::Cordon { .. }
-            | C::RegisterController(_)
-            | C::UnregisterController(_)
-            | C::SweepTokens { .. }
-            | C::Idle
-            | C::RaiseEpoch
-            | C::NoteSnapshot(_)
-            | C::NoteSilences(_)
-            | C::AlterGuardRails(_)
-            | C::Job(_)
-            | C::Repair(_)
-            | C::InstallLeaders(_)
-            | C::NoteDivergence(..)
-            | C::NoteUnreached(_)
-            | C::NoteBroker(..)
-            | C::TurnOnEligible
-            | C::SetElectionRule(_)
-            | C::DismissBroker(_) => {}
-        }
-    }
-
     fn switch(&mut self, step: &mut Switch) {
         use Switch as S;
         match step {
-            S::Receive(parcel) | S::Inherit { parcel, .. } | S::Seal { parcel, .. } => {
-                self.piece(&mut parcel.piece);
+            S::Receive(transfer) | S::Inherit { transfer, .. } | S::Seal { transfer, .. } => {
+                self.piece(&mut transfer.piece);
             }
             S::Reseal { records, .. } => self.piece(records),
             S::Shadow
@@ -225,20 +151,10 @@ impl Secrets<'_> {
             | S::ConfirmStopped(_) => {}
         }
     }
-}
 
-/// Keeps the lengths, which the rules check.
-fn blank(keys: &mut ScramKeys) {
-    keys.salt.fill(0);
-    for key in [&mut keys.stored_key, &mut keys.server_key] {
-        *key = Secret::new(vec![0; key.expose().len()]);
-    }
-}
-
-impl Concealer for Secrets<'_> {
     fn config(&mut self, ConfigRecord { resource, name, value }: &mut ConfigRecord) {
         if let Some(it) = value {
-            self.value(Some(type_of(resource)), name.as_str(), it);
+            self.value(Some(resource.resource_type()), name.as_str(), it);
         }
     }
 
@@ -256,7 +172,7 @@ impl Concealer for Secrets<'_> {
 
     fn security(&mut self, record: &mut SecurityRecord) {
         match record {
-            SecurityRecord::Scram(_, _, keys) => keys.iter_mut().for_each(blank),
+            SecurityRecord::Scram(_, _, keys) => keys.iter_mut().for_each(ScramKeys::blank),
             SecurityRecord::Password(_, _, Some(value)) => {
                 self.0.learn(value.expose().as_str());
                 *value = Secret::new(HIDDEN.parse().expect("a short text is a value"));

@@ -91,22 +91,27 @@ fn assigned_bytes(assignments: &[Vec<BrokerRef>]) -> usize {
     partitions_bytes(assignments.len(), assignments.iter().map(Vec::len).max().unwrap_or(0))
 }
 
-impl State {
+/// The size of one state in bytes.
+pub(super) struct SizeEstimate<'a>(pub(super) &'a State);
+
+impl SizeEstimate<'_> {
     /// Costs O(brokers + configs + reassignments). A replica beyond the third counts only while it
     /// is in sync, because only those replicas have an index.
-    pub(super) fn estimated_bytes(&self) -> usize {
-        let Self { brokers, topics, partitions, producers, configs, .. } = self;
+    pub(super) fn bytes(&self) -> usize {
+        let brokers = self.0.broker_table();
+        let partitions = self.0.partition_table();
+        let configs = self.0.config_table();
         let in_sync: usize = brokers.by_id().keys().map(|id| partitions.in_sync_count(*id)).sum();
         partitions.len() * PARTITION_BYTES
             + in_sync.saturating_sub(partitions.len() * USUAL_REPLICAS) * REPLICA_BYTES
             + partitions.reassigned().count() * REASSIGNMENT_BYTES
-            + topics.len() * TOPIC_BYTES
-            + producers.by_id().len() * PRODUCER_BYTES
+            + self.0.topic_count() * TOPIC_BYTES
+            + self.0.producer_count() * PRODUCER_BYTES
             + brokers.all().map(|broker| stored_broker_bytes(&broker.fields)).sum::<usize>()
             + brokers.changes().len() * BROKER_CHANGE_BYTES
             + configs.all().map(|config| stored_config_bytes(&config.fields)).sum::<usize>()
-            + (self.partitions.marks.len() + self.partitions.full_isrs.len()) * MOVED_REPLICA_BYTES
-            + self.kafka().map_or(0, |kafka| {
+            + (partitions.marks.len() + partitions.full_isrs.len()) * MOVED_REPLICA_BYTES
+            + self.0.kafka().map_or(0, |kafka| {
                 let texts =
                     kafka.client_configs().map(|(of, _, it)| of.name().len() + it.as_str().len());
                 kafka.directories.moved_count() * MOVED_REPLICA_BYTES
@@ -116,9 +121,9 @@ impl State {
             })
     }
 
-    /// The most that `command` adds to [`estimated_bytes`](Self::estimated_bytes).
-    pub(super) fn estimated_growth(&self, command: &Command) -> usize {
-        let security = self.kafka().map(|kafka| &kafka.security);
+    /// The most that `command` adds to [`bytes`](Self::bytes).
+    pub(super) fn growth(&self, command: &Command) -> usize {
+        let security = self.0.kafka().map(|kafka| &kafka.security);
         match command {
             Command::RegisterBroker(broker) | Command::Register { broker, .. } => {
                 self.registration_growth(broker)
@@ -172,7 +177,7 @@ impl State {
             Command::CreateToken(token) => SecurityRecord::bytes_of(&(&token.id, token)),
             Command::RegisterController(it) => {
                 let is_known =
-                    self.kafka().is_some_and(|kafka| kafka.registered.contains_key(&it.id));
+                    self.0.kafka().is_some_and(|kafka| kafka.registered.contains_key(&it.id));
                 if is_known { 0 } else { SecurityRecord::bytes_of(it) }
             }
             Command::UnregisterBroker(_)
@@ -215,7 +220,7 @@ impl State {
 
     fn registration_growth(&self, broker: &RegisterBroker) -> usize {
         let Some(session) = &broker.session else { return BROKER_BYTES };
-        let former = self.brokers.latest(broker.broker_id);
+        let former = self.0.broker_table().latest(broker.broker_id);
         if former.is_some_and(|former| !former.fields.is_closed()) {
             return 0;
         }
@@ -224,7 +229,8 @@ impl State {
     }
 
     fn update_growth(&self, update: &UpdateBroker) -> usize {
-        let before = self.brokers.get(&update.broker).map(|broker| broker.fields.broker_status);
+        let before =
+            self.0.broker_table().get(&update.broker).map(|broker| broker.fields.broker_status);
         match update.status {
             Some(BrokerStatus::Closed) => 0,
             Some(status) if Some(status) != before => 0,
@@ -233,12 +239,13 @@ impl State {
     }
 
     fn topic_growth(&self, topic: &CreateTopic) -> usize {
+        let in_force = self.0.configs_in_force();
         let partitions = match &topic.layout {
             None => 0,
             Some(Layout::Assignments(assignments)) => assigned_bytes(assignments),
             Some(Layout::Counts { partitions, replication_factor, .. }) => partitions_bytes(
-                partitions.unwrap_or_else(|| self.default_count("num.partitions")) as usize,
-                replication_factor.map_or_else(|| self.default_replicas(), usize::from),
+                partitions.unwrap_or_else(|| in_force.default_count("num.partitions")) as usize,
+                replication_factor.map_or_else(|| in_force.default_replicas(), usize::from),
             ),
         };
         let configs = topic.configs.iter().map(|(_, value)| config_bytes(value.as_str().len()));
@@ -249,19 +256,21 @@ impl State {
         if let Some(assignments) = &more.assignments {
             return assigned_bytes(assignments);
         }
+        let in_force = self.0.configs_in_force();
         let count = more.count as usize;
-        let Some(topic) = self.topics.number(&more.topic) else {
+        let Some(topic) = self.0.topic_table().number(&more.topic) else {
             // A command under way may create the topic.
-            return partitions_bytes(count.min(PARTITIONS_CREATED_MAX), self.default_replicas());
+            return partitions_bytes(
+                count.min(PARTITIONS_CREATED_MAX),
+                in_force.default_replicas(),
+            );
         };
-        let mut present = self.partitions.of_topic(topic, PartitionId::MIN).peekable();
-        let first = present.peek().map(|(_, slot)| self.partitions.row(*slot).lists().all.len());
-        let replicas = first.filter(|count| *count > 0).unwrap_or_else(|| self.default_replicas());
+        let partitions = self.0.partition_table();
+        let mut present = partitions.of_topic(topic, PartitionId::MIN).peekable();
+        let first = present.peek().map(|(_, slot)| partitions.row(*slot).lists().all.len());
+        let replicas =
+            first.filter(|count| *count > 0).unwrap_or_else(|| in_force.default_replicas());
         partitions_bytes(count.saturating_sub(present.count()), replicas.min(REPLICAS_MAX))
-    }
-
-    fn default_replicas(&self) -> usize {
-        self.default_count("default.replication.factor") as usize
     }
 
     /// Another target of the same size for a running move is no growth. Neither is a move that
@@ -269,11 +278,10 @@ impl State {
     fn reassignment_growth(&self, change: &ReassignPartition) -> usize {
         let Some(target) = &change.replicas else { return 0 };
         let is_among = |ids: &[_]| {
-            let has =
-                |it| self.brokers.get(it).is_some_and(|it| ids.contains(&it.fields.broker_id));
+            let has = |it| self.0.broker(it).is_some_and(|it| ids.contains(&it.fields.broker_id));
             target.iter().all(has)
         };
-        let replaces = self.partition(&change.topic, change.partition_id).is_some_and(|it| {
+        let replaces = self.0.partition(&change.topic, change.partition_id).is_some_and(|it| {
             let PartitionRecord { replicas, isr, adding, removing, .. } = &it.fields;
             if adding.is_empty() && removing.is_empty() {
                 is_among(if target.len() == replicas.len() { replicas } else { isr })
@@ -288,12 +296,12 @@ impl State {
     fn stored_configs(&self, resource: &KafkaResource) -> BTreeMap<ConfigName, ConfigValue> {
         match resource {
             KafkaResource::Client(of) => {
-                self.kafka().map(|it| it.configs_of(of)).unwrap_or_default()
+                self.0.kafka().map(|it| it.configs_of(of)).unwrap_or_default()
             }
             KafkaResource::Cluster(of) => {
-                let secret = self.kafka().into_iter().flat_map(|it| &it.security.passwords);
+                let secret = self.0.kafka().into_iter().flat_map(|it| &it.security.passwords);
                 let secret = secret.filter(|((owner, _), _)| ConfigResource::Broker(*owner) == *of);
-                let plain = self.configs_of(of).map(|(name, it)| (name.clone(), it.clone()));
+                let plain = self.0.configs_of(of).map(|(name, it)| (name.clone(), it.clone()));
                 plain
                     .chain(secret.map(|((_, name), it)| (name.clone(), it.expose().clone())))
                     .collect()
@@ -318,7 +326,8 @@ impl State {
             let before = stored.get(name).map(ConfigValue::as_str);
             let inherited = || {
                 let KafkaResource::Cluster(of) = resource else { return None };
-                self.value_in_force(of, config_definition(of.resource_type(), name.as_str())?).0
+                let definition = config_definition(of.resource_type(), name.as_str())?;
+                self.0.configs_in_force().value(of, definition).0
             };
             let list = || before.or_else(inherited).unwrap_or_default();
             let len = match operation {
@@ -385,15 +394,15 @@ mod tests {
 
     /// Applies `change`. Returns the declared growth, and the sizes before and after.
     fn apply(state: &mut State, change: &Command) -> [usize; 3] {
-        let (growth, before) = (state.estimated_growth(change), state.estimated_bytes());
+        let (growth, before) = (SizeEstimate(state).growth(change), SizeEstimate(state).bytes());
         let now = Timestamp::from_micros(state.last_change().micros() + 1);
         state.apply(now, &change.clone().into()).unwrap();
-        [growth, before, state.estimated_bytes()]
+        [growth, before, SizeEstimate(state).bytes()]
     }
 
     #[test]
     fn ten_million_partitions_fit_into_the_default_quota() {
-        let topics = 100_000 * State::new().estimated_growth(&create(100, 3));
+        let topics = 100_000 * SizeEstimate(&State::new()).growth(&create(100, 3));
         assert!((topics as u64) < QUOTA_BYTES, "{topics}");
     }
 
@@ -438,7 +447,7 @@ mod tests {
             let [growth, before, after] = apply(&mut state, &change);
             assert!(growth == 0 && after < before, "{change:?}");
         }
-        assert_eq!(state.estimated_bytes(), without_topic);
+        assert_eq!(SizeEstimate(&state).bytes(), without_topic);
         for status in [BrokerStatus::Fenced, BrokerStatus::Alive, BrokerStatus::Closed] {
             assert_eq!(apply(&mut state, &update(Some(status)))[0], 0, "{status}");
         }

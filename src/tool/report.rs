@@ -29,6 +29,6 @@ impl Extension for Yakt {
     }
 
     fn history(state: &State, redactor: &mut Redactor) -> Result<Option<Value>, Failure> {
-        Ok(Some(serde_json::to_value(state.redacted_history(redactor)?)?))
+        Ok(Some(serde_json::to_value(state.history().redacted_page(redactor)?)?))
     }
 }

@@ -31,7 +31,7 @@ pub(crate) trait Diffs {
     /// records.
     fn changed_at(&self) -> Vec<Timestamp>;
 
-    /// See [`State::changes_since`](yakt_metadata::State::changes_since), for a broker.
+    /// See [`Changes::since`], for a broker.
     fn changes_since(&self, offset: Timestamp) -> Option<Changes>;
 }
 
@@ -54,7 +54,7 @@ impl Diffs for Metadata {
     }
 
     fn changes_since(&self, offset: Timestamp) -> Option<Changes> {
-        (**self).changes_since(self.last_stamp(), offset, Audience::Broker)
+        Changes::since(self, self.last_stamp(), offset, Audience::Broker)
     }
 }
 

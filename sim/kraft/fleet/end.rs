@@ -270,7 +270,7 @@ fn check_topics(fleet: &Fleet, state: &State) -> Result<(), String> {
     let unknown = fleet.unknown.lock();
     for (number, topic) in &*fleet.topics.lock() {
         let resource = ConfigResource::Topic(name(*number));
-        let mut configs = state.describe_configs(&resource).into_iter().flatten();
+        let mut configs = state.configs_in_force().describe(&resource).into_iter().flatten();
         let Some(config) = configs.find(|config| config.name == RETENTION) else {
             return Err(format!("configs: {resource} has no {RETENTION}"));
         };

@@ -47,7 +47,7 @@ const LISTING: [&str; 6] = [
 pub(super) fn entry_in(state: &State, stamp: u64) -> Option<HistoryEntry> {
     let mut query = HistoryQuery::default();
     (query.since, query.routine) = (Some(Timestamp::from_micros(stamp)), true);
-    state.history_page(&query, true).ok()?.entries.pop()
+    state.history().page(&query, true).ok()?.entries.pop()
 }
 
 /// The action of a command that has an entry exactly if it writes records.
@@ -202,7 +202,7 @@ pub(super) fn check_search(last: &Logged, model: &Model, state: &State) -> Check
     (query.since, query.routine) = (Some(entry.timestamp), true);
     for name in topics.into_iter().filter_map(|it| model.topic_name(it.parse().ok()?)) {
         query.name = Some(name.clone());
-        if state.history_page(&query, true)?.entries.is_empty() {
+        if state.history().page(&query, true)?.entries.is_empty() {
             return Err(format!("the history of topic {name} lacks this {}", entry.action));
         }
     }

@@ -114,7 +114,7 @@ async fn describe<E: Env>(
 ) -> Result<Response, Problem> {
     let resource = config_resource(resource_type, resource_name).map_err(problem_of)?;
     let image = query.read_with_time(&service).await?;
-    let configs = image.state.describe_configs(&resource);
+    let configs = image.state.configs_in_force().describe(&resource);
     let code = match resource_type {
         ResourceType::Topic => UnknownTopic,
         ResourceType::Broker => UnknownBroker,

@@ -111,6 +111,6 @@ async fn list<E: Env>(
     // A new cluster activates its version with its first entry, which this read causes.
     let view = consistency.read_with_time(&service).await?;
     step_aside(true).await;
-    let page = view.state.history_page(&query, reader.role().meets(Need::Admin));
+    let page = view.state.history().page(&query, reader.role().meets(Need::Admin));
     page.map(Json).map_err(|why| Problem::new(Code::INVALID_QUERY, why))
 }

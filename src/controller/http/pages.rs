@@ -265,8 +265,8 @@ mod tests {
     use serde_json::json;
     use yakt_base::machine::Replicated;
     use yakt_metadata::{
-        Audience, BrokerId, Command, CreateTopic, DeletedBroker, Fields, RegisterBrokerRecord,
-        SnapshotKind, State, Uuid,
+        Audience, BrokerId, Changes, Command, CreateTopic, DeletedBroker, Fields,
+        RegisterBrokerRecord, SnapshotKind, State, Uuid,
     };
 
     use super::*;
@@ -321,7 +321,8 @@ mod tests {
         {
             let since = Timestamp::from_micros(since);
             let deleted: Vec<_> = (0..deleted).map(broker).collect();
-            let mut diff = state.diff_since(state.last_stamp(), since, Audience::Client).unwrap();
+            let mut diff =
+                Diff::since(&state, state.last_stamp(), since, Audience::Client).unwrap();
             if !deleted.is_empty() {
                 let all = deleted.clone().into_iter().map(Deleted::Broker);
                 diff.deleted = vec![(RegisterBrokerRecord::NAME, Box::new(all))];
@@ -330,8 +331,8 @@ mod tests {
             assert!(pages.len() >= pages_min);
             let pages = pages.into_iter().collect::<Result<Vec<_>, _>>().unwrap();
             assert!(pages.iter().all(|page| page.len() < PAGE_BYTES + 1_000));
-            let upserted =
-                state.changes_since(state.last_stamp(), since, Audience::Client).unwrap().upserted;
+            let changes = Changes::since(&state, state.last_stamp(), since, Audience::Client);
+            let upserted = changes.unwrap().upserted;
             let names = |name: &str, list: Value| match list.as_array() {
                 Some(list) if list.is_empty() => json!({}),
                 _ => json!({ name: list }),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use yakt_base::quote::quoted;
 use yakt_cluster::env::Env;
 use yakt_metadata::State;
+use yakt_metadata::security::acls_allow;
 
 use super::fault::Fault;
 use super::local::LocalController;
@@ -32,8 +33,7 @@ impl Authorizer {
         resource: Resource<'_>,
     ) -> bool {
         self.super_users.contains(call.principal)
-            || state
-                .acls_allow(call.principal, call.host, operation, resource)
+            || acls_allow(state, call.principal, call.host, operation, resource)
                 .unwrap_or(self.allows_without_acl)
     }
 }

@@ -36,7 +36,8 @@ pub(super) async fn do_chores<E: Env>(local: &LocalController<E>) -> Infallible 
             continue;
         }
         let mut change = (now - grown >= SILENCE_MAX).then_some(Command::Idle);
-        let pause = view.state.controller_number(SWEEP_INTERVAL).map(Duration::from_millis);
+        let configs = view.state.configs_in_force();
+        let pause = configs.controller_number(SWEEP_INTERVAL).map(Duration::from_millis);
         if pause.is_some_and(|pause| now - swept >= pause) {
             // By its own clock, a leader that is a week ahead would remove every token.
             let now_ms = millis(view.state.last_stamp());

@@ -6,7 +6,9 @@
 use std::time::Duration;
 
 use yakt_cluster::env::{Env, rt};
-use yakt_metadata::{Command, Fallbacks, KafkaMode, RecordOffset, RejectionCode, State, Switch};
+use yakt_metadata::{
+    Command, Fallbacks, KafkaMode, RecordOffset, RejectionCode, State, Switch, kafka_obstacles,
+};
 
 use super::local::{LocalController, Trouble};
 use super::log::LogServer;
@@ -113,7 +115,7 @@ impl<'a, E: Env> Presence<'a, E> {
         if !self.local.options().shadow.is_empty() {
             return Some(Command::Switch { turn: 0, step: Switch::Shadow });
         }
-        if !state.is_unused() || state.kafka_obstacles().next().is_some() {
+        if !state.is_unused() || kafka_obstacles(state).next().is_some() {
             let text = "this cluster has metadata from before --kafka; it serves Kafka's \
                         brokers after `yakt kafka enable`";
             self.local.warn(Trouble::Mode, format_args!("{text}"));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use yakt_cluster::env::{Env, rt};
 use yakt_cluster::node::{Node, Term};
 use yakt_metadata::limits::ELECTIONS_MAX;
-use yakt_metadata::{Command, ElectLeaders, Election, PartitionId, State, Uuid};
+use yakt_metadata::{Command, ElectLeaders, Election, PartitionId, State, Uuid, Vacancy};
 
 use super::CHANGE_LIMIT;
 use super::comparison::{AutomaticElections, Comparer};
@@ -33,8 +33,9 @@ type Key = (Uuid, PartitionId);
 
 /// Pause between two searches for partitions whose preferred leader could lead. `None` for never.
 fn balance_interval(state: &State) -> Option<Duration> {
-    let seconds = state.controller_number("leader.imbalance.check.interval.seconds");
-    seconds.filter(|_| state.rebalances_leaders()).map(Duration::from_secs)
+    let seconds =
+        state.configs_in_force().controller_number("leader.imbalance.check.interval.seconds");
+    seconds.filter(|_| state.configs_in_force().rebalances_leaders()).map(Duration::from_secs)
 }
 
 /// Pause between two searches for leaderless partitions that allow an unclean election. Kafka's
@@ -43,7 +44,8 @@ fn unclean_interval(state: &State) -> Option<Duration> {
     if state.kafka().is_some() {
         return Some(COMPARING_INTERVAL);
     }
-    state.controller_number("unclean.leader.election.interval.ms").map(Duration::from_millis)
+    let millis = state.configs_in_force().controller_number("unclean.leader.election.interval.ms");
+    millis.map(Duration::from_millis)
 }
 
 /// Waits for an `interval` that may change meanwhile.
@@ -67,7 +69,8 @@ pub(super) async fn restore_preferred_leaders<E: Env>(node: &Node<E, State>, ter
     loop {
         wait(node, balance_interval).await;
         let Some(image) = node.image() else { continue };
-        let is_on = || node.image().is_some_and(|now| now.state.rebalances_leaders());
+        let is_on =
+            || node.image().is_some_and(|now| now.state.configs_in_force().rebalances_leaders());
         elect_preferred_leaders(node, term, &image.state, |_| true, is_on).await;
     }
 }
@@ -129,7 +132,7 @@ pub(super) async fn elect_unclean_leaders<E: Env>(
             continue;
         }
         // Each round has its own search, because the machine does not check the topic's config.
-        let round = next_round(&mut image.state.unclean_candidates()).await;
+        let round = next_round(&mut Vacancy::unclean_candidates(&image.state)).await;
         let is_full = round.len() == ELECTIONS_MAX;
         if round.is_empty() {
             searched = position;

@@ -20,14 +20,14 @@ const BURST_PAUSE: Duration = Duration::from_millis(10);
 fn cause(state: &State, stamp: Timestamp) -> Option<HistoryEntry> {
     let (since, before) = (Some(stamp), Some(stamp.next().micros()));
     let query = HistoryQuery { since, before, ..HistoryQuery::default() };
-    state.history_page(&query, true).ok()?.entries.pop()
+    state.history().page(&query, true).ok()?.entries.pop()
 }
 
 /// Never returns.
 pub(super) async fn keep<E: Env>(node: &Node<E, State>) {
     let (mut logged, mut entry) = (Timestamp::ZERO, None);
     loop {
-        let news = node.image().map(|it| it.state.unclean_elections_after(logged));
+        let news = node.image().map(|it| it.state.unclean_elections().after(logged));
         for (count, election) in (1..).zip(news.into_iter().flatten()) {
             if election.stamp != logged {
                 logged = election.stamp;

@@ -160,7 +160,7 @@ impl<E: Env> Service<E> {
                 broker_id,
                 leads: state.partitions_led_by(broker_id),
                 in_sync: state.partitions_in_sync_on(broker_id),
-                is_cordoned: state.has_cordon(broker_id),
+                is_cordoned: state.jobs().has_cordon(broker_id),
                 silence: broker.fields.session_timeout_ms.and(silences.get(&broker_id).copied()),
             }
         });

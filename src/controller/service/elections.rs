@@ -7,7 +7,7 @@ use yakt_cluster::env::Env;
 use yakt_cluster::node::{Consistency, ProposeError, ReadError};
 use yakt_metadata::{
     BrokerId, ChosenLeaders, Command, ElectionCause, PartitionKey, Rejection, RejectionCode, Reply,
-    State,
+    State, Vacancy,
 };
 
 use super::deadline::Deadline;
@@ -51,7 +51,7 @@ impl<E: Env> Service<E> {
         let distinct = Vec::from_iter(BTreeSet::from_iter(partitions));
         for some in distinct.chunks(ELECTIONS_MAX) {
             let vacancies =
-                some.iter().filter_map(|(topic, id)| state.vacancy(topic, *id)).collect();
+                some.iter().filter_map(|(topic, id)| Vacancy::of(state, topic, *id)).collect();
             let compared =
                 self.comparer().compare(self.node(), state, vacancies, BRIEF_PATIENCE).await?;
             all.extend(compared.into_iter().map(|it| (it.vacancy.key(), it)));

@@ -31,8 +31,10 @@ impl<E: Env> Service<E> {
         let needed =
             [("num.partitions", needs_partitions), ("default.replication.factor", needs_factor)];
         self.await_files(DEFAULTS_PATIENCE, |state| {
-            let is_unknown =
-                |name| state.leaves_to_files(name) && state.highest_in_files(name).is_none();
+            let is_unknown = |name| {
+                state.configs_in_force().leaves_to_files(name)
+                    && state.highest_in_files(name).is_none()
+            };
             needed.iter().any(|(name, is_needed)| *is_needed && is_unknown(name))
         })
         .await;
@@ -41,7 +43,7 @@ impl<E: Env> Service<E> {
     /// Waits for all files, if `updates` turn eligible leader replicas on.
     pub(crate) async fn await_minimum(&self, updates: &[UpdateFeature]) {
         if updates.iter().any(|it| it.name.as_str() == ELR_VERSION && it.level > 0) {
-            self.await_files(MINIMUM_PATIENCE, |state| state.assumed_min_isr().is_some()).await;
+            self.await_files(MINIMUM_PATIENCE, |state| state.min_isr().assumed().is_some()).await;
         }
     }
 

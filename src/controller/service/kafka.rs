@@ -5,7 +5,7 @@ use yakt_cluster::http::sharing::step_aside;
 use yakt_cluster::node::{Consistency, REQUEST_DEADLINE, ReadError};
 use yakt_metadata::{
     BrokerId, Command, Incarnation, KafkaClusterId, KafkaMode, RecordOffset, RegisterBroker,
-    Rejection, RejectionCode, Reply, State, Switch, Uuid, level,
+    Rejection, RejectionCode, Reply, State, Switch, Uuid, kafka_obstacles, level,
 };
 
 use super::deadline::Deadline;
@@ -51,7 +51,7 @@ impl<E: Env> Service<E> {
                 .flat_map(KafkaMode::registered_controllers)
                 .cloned()
                 .collect(),
-            obstacles: state.kafka_obstacles().take(OBSTACLES_MAX).collect(),
+            obstacles: kafka_obstacles(state).take(OBSTACLES_MAX).collect(),
         })
     }
 
@@ -61,7 +61,7 @@ impl<E: Env> Service<E> {
     /// # Errors
     ///
     /// [`RejectionCode::KafkaModeOff`] if this node has no such listener, or if the metadata has
-    /// [obstacles](State::kafka_obstacles). See also [`ServiceError`].
+    /// [obstacles](kafka_obstacles). See also [`ServiceError`].
     pub(crate) async fn enable_kafka(&self, options: WriteOptions) -> Result<Reply, ServiceError> {
         self.write(self.founding(false)?, options).await
     }

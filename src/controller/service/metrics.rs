@@ -25,7 +25,7 @@ pub(super) fn add(to: &mut Scrape, state: &State, report: Option<&Report>) {
     let help = "Partitions with a leader, and fewer in-sync replicas than their replication factor";
     to.gauge("yakt_under_replicated_partitions", help, troubles.under_replicated);
     let help = "Partitions whose leaders refuse writes, because too few replicas are in sync";
-    to.gauge("yakt_below_min_isr_partitions", help, state.below_min_isr_count());
+    to.gauge("yakt_below_min_isr_partitions", help, state.min_isr().below_count());
     let help = "Elections of a replica that was not in sync, in the whole cluster";
     to.counter("yakt_unclean_elections", help, elections.unclean);
     let help = "Leaderships returned to the preferred leader, in the whole cluster";

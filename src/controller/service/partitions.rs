@@ -9,7 +9,7 @@ use yakt_cluster::http::sharing::step_aside;
 use yakt_cluster::node::Consistency;
 use yakt_metadata::{
     AlterPartition, Command, CreatePartition, ElectLeaders, Election, IsrMember, JobChange,
-    PartitionHealth, PartitionId, ReassignPartition, Record, Reply,
+    ListedPartition, PartitionHealth, PartitionId, ReassignPartition, Record, Reply,
 };
 
 use super::deadline::Deadline;
@@ -176,9 +176,10 @@ impl<E: Env> Service<E> {
         let is_large = state.may_have_long_gaps();
         step_aside(is_large).await;
         let after = query.after.as_ref().map(|(topic, id)| (topic.as_str(), *id));
-        let mut listed = state
-            .selected_partitions(after, &query.prefix, query.health, query.only_below_min_isr)
-            .peekable();
+        let only_below = query.only_below_min_isr;
+        let mut listed =
+            ListedPartition::after(state, after, &query.prefix, query.health, only_below)
+                .peekable();
         let (mut topics, mut partitions) = (BTreeMap::new(), Vec::new());
         let (mut last, mut examined) = (None, 0);
         let count =

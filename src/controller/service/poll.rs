@@ -78,7 +78,7 @@ impl<E: Env> Service<E> {
                 break Polled::Snapshot(snapshot_kind(now, previous));
             }
             step_aside(state.is_far_past(previous)).await;
-            let Some(diff) = state.diff_since(now, previous, audience) else {
+            let Some(diff) = Diff::since(state, now, previous, audience) else {
                 // The offset is too old for a diff.
                 break Polled::Snapshot(SnapshotKind::Complete);
             };

@@ -5,7 +5,7 @@ use yakt_cluster::audit::{Line, Visit};
 use yakt_cluster::env::Env;
 use yakt_cluster::http::Problem;
 use yakt_cluster::node::{ProposeError, warrant};
-use yakt_metadata::{Command, Reply, State, Submission};
+use yakt_metadata::{Command, Reply, State, Subject, Submission};
 
 use super::deadline::Deadline;
 use super::{Service, ServiceError};
@@ -15,7 +15,7 @@ impl<E: Env> Service<E> {
     fn audit(&self, command: &Command, result: &'static str) -> Option<Line> {
         let visit = Visit::current()?;
         let line = |state: &State| {
-            let subject = state.subject(command)?;
+            let subject = Subject::of(state, command)?;
             let (action, object) = (subject.action.as_str(), subject.object_text());
             Some(Line { visit, action, object, result, is_routine: subject.is_routine() })
         };

@@ -96,13 +96,13 @@ impl<E: Env> Service<E> {
             .collect();
         let silent_brokers: Vec<_> = silent.iter().copied().collect();
         let minimums =
-            state.brokers().map(|it| state.broker_min_isr(it.fields.broker_id)).collect();
+            state.brokers().map(|it| state.min_isr().of_broker(it.fields.broker_id)).collect();
         let found = self
             .forecast(view.clone(), Basis { offset: state.next_offset(), minimums, named, silent })
             .await?;
         let Forecast { offline, below_min_isr, unavoidable, partitions, uses_default } = found;
         let accepted = if question.accept_unavoidable { unavoidable } else { 0 };
-        let assumed_min_isr = state.assumed_min_isr().filter(|_| uses_default);
+        let assumed_min_isr = state.min_isr().assumed().filter(|_| uses_default);
         Ok(StopAnswer {
             offset: state.last_stamp(),
             can_stop: offline + below_min_isr == accepted && stuck.is_empty(),
@@ -123,7 +123,7 @@ impl<E: Env> Service<E> {
         }
         // The search owns the lock, because it goes on when its caller hangs up.
         let search = move || {
-            let forecast = view.state.forecast_stop(&basis.named, &basis.silent);
+            let forecast = Forecast::of(&view.state, &basis.named, &basis.silent);
             last.insert((basis, forecast)).1.clone()
         };
         self.node().env().blocking(search).await.map_err(|_| ReadError::Stopping)

@@ -82,12 +82,12 @@ impl<E: Env> Service<E> {
         let is_current = is_kafka && self.node().leading_term().is_some();
         let consistency = if is_current { Consistency::Stale } else { Consistency::Linearizable };
         let placed = match self.node().read(consistency, deadline.left()).await {
-            Ok(view) if is_small(&change) => view.state.placed(&change, seed),
+            Ok(view) if is_small(&change) => view.state.dry_run().placed(&change, seed),
             Ok(view) if reads_a_topic(&change) => {
                 step_aside(true).await;
-                view.state.placed(&change, seed)
+                view.state.dry_run().placed(&change, seed)
             }
-            Ok(view) => self.queue().run(|| view.state.placed(&change, seed)).await,
+            Ok(view) => self.queue().run(|| view.state.dry_run().placed(&change, seed)).await,
             // A proposal waits for the start.
             Err(ReadError::Starting) => None,
             Err(error) => return Err(error.into()),

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use yakt_base::machine::Timestamp;
 
-use super::Revival;
+use super::PartitionRepair;
 use crate::{BrokerId, PartitionId, Uuid};
 
 /// The leaders that a node has chosen for offline partitions.
@@ -30,7 +30,8 @@ pub enum ElectionCause {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChosenLeader {
-    pub revival: Revival,
+    #[serde(rename = "revival")]
+    pub repair: PartitionRepair,
     /// The answers of the running replicas, for the history. The leader's comes first.
     pub logs: Vec<(BrokerId, Option<LogEnd>)>,
     /// Whether every replica has answered, and the leader's log is the newest and not empty.

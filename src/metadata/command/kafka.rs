@@ -39,7 +39,7 @@ pub enum TokenPeriod {
 
 /// The new leader of an offline partition, if it still has this epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Revival {
+pub struct PartitionRepair {
     pub topic: Uuid,
     pub partition_id: PartitionId,
     pub partition_epoch: PartitionEpoch,

@@ -10,8 +10,9 @@ use yakt_base::author::Author;
 use yakt_base::ids::NodeId;
 
 use crate::{
-    Acl, BrokerId, DelegationToken, GuardRailsChange, KafkaController, QuotaEntity, RecordOffset,
-    RegisteredController, ScramKeys, ScramMechanism, Uuid,
+    Acl, BrokerId, ClientConfig, ConfigRecord, ConfigValue, DelegationToken, GuardRailsChange,
+    KafkaController, QuotaEntity, RecordOffset, RegisteredController, ResourceType, ScramKeys,
+    ScramMechanism, SecurityRecord, Uuid,
 };
 
 mod broker;
@@ -32,7 +33,7 @@ pub use self::finding::{BrokerFile, ElectionRule, Finding};
 pub use self::healing::{Harm, HealChange, HealSettings, JobScope, ScopedGoal};
 pub use self::inherited::{BrokerChange, Fact, Inherited, Original, PartitionChange, Piece};
 pub use self::job::{JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace};
-pub use self::kafka::{Fallbacks, KafkaResource, ReplicaDirectory, Revival, TokenPeriod};
+pub use self::kafka::{Fallbacks, KafkaResource, PartitionRepair, ReplicaDirectory, TokenPeriod};
 pub use self::partition::{
     AlterPartition, CreatePartition, ElectLeaders, Election, IsrMember, LeaderChoice,
     ReassignPartition,
@@ -44,7 +45,7 @@ pub use self::setting::{
 pub use self::topic::{CreatePartitions, CreateTopic, DeleteTopic, Layout};
 pub use self::{
     inherited::KafkaVoter,
-    switch::{Claim, Parcel, Position, Switch},
+    switch::{Claim, Position, Switch, TransferPiece},
 };
 
 /// A command, and the facts about its sender. This is the content of a log entry.
@@ -101,7 +102,7 @@ pub enum Command {
     ReassignPartition(ReassignPartition),
     ElectLeaders(ElectLeaders),
     /// Gives offline partitions these leaders, at a loss.
-    Repair(Vec<Revival>),
+    Repair(Vec<PartitionRepair>),
     /// Like `Repair`, with the logs that were compared.
     InstallLeaders(ChosenLeaders),
     /// Changes a job, a cordon or healing.
@@ -252,4 +253,91 @@ impl Command {
                 | Self::Switch { .. }
         )
     }
+
+    /// Passes each part that can hold a secret to `concealer`.
+    pub(crate) fn conceal(&mut self, concealer: &mut dyn Concealer) {
+        match self {
+            Self::AlterConfigs(it) => {
+                concealer.changes(Some(it.resource.resource_type()), &mut it.changes);
+            }
+            Self::CreateTopic(it) => {
+                for (name, value) in &mut it.configs {
+                    concealer.value(Some(ResourceType::Topic), name.as_str(), value);
+                }
+            }
+            Self::AlterKafkaConfigs { resource, changes, .. }
+            | Self::ForwardConfigs { resource, changes, .. } => {
+                let owner = match resource {
+                    KafkaResource::Cluster(resource) => Some(resource.resource_type()),
+                    KafkaResource::Client(_) => None,
+                };
+                concealer.changes(owner, changes);
+            }
+            Self::AlterScram { changes, .. } => {
+                changes.iter_mut().filter_map(|(_, keys)| keys.as_mut()).for_each(ScramKeys::blank);
+            }
+            Self::CreateToken(token) => concealer.token(token),
+            Self::AlterToken { id, .. } => concealer.token_id(id),
+            Self::NoteSettings(settings) => concealer.fallbacks(settings),
+            Self::Switch { step, .. } => concealer.switch(step),
+            Self::RegisterBroker(_)
+            | Self::UpdateBroker(_)
+            | Self::UnregisterBroker(_)
+            | Self::CreatePartition(_)
+            | Self::RegisterProducer(_)
+            | Self::FenceBroker(_)
+            | Self::UnfenceBroker(_)
+            | Self::BeginShutdown(_)
+            | Self::AlterPartition(_)
+            | Self::ElectLeaders(_)
+            | Self::ReassignPartition(_)
+            | Self::CreatePartitions(_)
+            | Self::DeleteTopic(_)
+            | Self::AllocateProducerIds(_)
+            | Self::UpdateFeature(_)
+            | Self::Announce(_)
+            | Self::Retire(_)
+            | Self::FailDirectories { .. }
+            | Self::AssignDirectories { .. }
+            | Self::UpdateFeatures(_)
+            | Self::ReassignEqually(_)
+            | Self::AlterAcls { .. }
+            | Self::AlterQuotas { .. }
+            | Self::Found { .. }
+            | Self::Register { .. }
+            | Self::Cordon { .. }
+            | Self::RegisterController(_)
+            | Self::UnregisterController(_)
+            | Self::SweepTokens { .. }
+            | Self::Idle
+            | Self::RaiseEpoch
+            | Self::NoteSnapshot(_)
+            | Self::NoteSilences(_)
+            | Self::AlterGuardRails(_)
+            | Self::Job(_)
+            | Self::Repair(_)
+            | Self::InstallLeaders(_)
+            | Self::NoteDivergence(..)
+            | Self::NoteUnreached(_)
+            | Self::NoteBroker(..)
+            | Self::TurnOnEligible
+            | Self::SetElectionRule(_)
+            | Self::DismissBroker(_) => {}
+        }
+    }
+}
+
+/// Replaces the secrets in each kind of object that can hold one.
+pub(crate) trait Concealer {
+    /// Without an `owner`, `name` is a client's config.
+    fn value(&mut self, owner: Option<ResourceType>, name: &str, value: &mut ConfigValue);
+    fn changes(&mut self, owner: Option<ResourceType>, changes: &mut [ConfigChange]);
+    fn config(&mut self, config: &mut ConfigRecord);
+    fn client_config(&mut self, config: &mut ClientConfig);
+    fn fallbacks(&mut self, settings: &mut Fallbacks);
+    fn security(&mut self, record: &mut SecurityRecord);
+    fn token(&mut self, token: &mut DelegationToken);
+    fn token_id(&mut self, id: &mut String);
+    fn switch(&mut self, step: &mut Switch);
+    fn piece(&mut self, piece: &mut Piece);
 }

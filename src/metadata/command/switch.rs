@@ -24,9 +24,10 @@ pub struct Claim {
     pub node: NodeId,
 }
 
-/// One piece of a *parcel*: records that take effect together, in the command of their last piece.
+/// One piece of a *transfer*: records that take effect together, in the command of their last
+/// piece.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Parcel {
+pub struct TransferPiece {
     /// A random number that all pieces share.
     pub id: u64,
     /// The number of earlier pieces.
@@ -48,12 +49,13 @@ pub enum Switch {
         leader: (BrokerId, i32),
     },
     /// Stores a piece for a later step.
-    Receive(Parcel),
+    Receive(TransferPiece),
     /// Applies the committed records after `from`, or a snapshot that ends at `snapshot`.
     Inherit {
         from: Position,
         snapshot: Option<Position>,
-        parcel: Parcel,
+        #[serde(rename = "parcel")]
+        transfer: TransferPiece,
     },
     /// Begins a takeover.
     Stand,
@@ -61,7 +63,8 @@ pub enum Switch {
     Seal {
         from: Position,
         claim: Claim,
-        parcel: Parcel,
+        #[serde(rename = "parcel")]
+        transfer: TransferPiece,
     },
     /// Applies the sealed records, and begins to lead.
     Lead,

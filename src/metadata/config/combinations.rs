@@ -11,7 +11,7 @@ use super::controller::TIERED;
 use super::guard::only_through_broker;
 use super::items;
 use super::releases::CORDONED;
-use super::tables::kafka_definition;
+use super::tables::{definition_in, kafka_definition};
 use crate::state::State;
 use crate::{ConfigResource, ConfigValue, ResourceType};
 
@@ -171,7 +171,8 @@ impl<'a> Proposed<'a> {
             return Ok(());
         }
         if let Some(Some(after)) = self.changes.get(CORDONED) {
-            let before = self.state.configs.value(self.resource, CORDONED).unwrap_or_default();
+            let before =
+                self.state.config_table().value(self.resource, CORDONED).unwrap_or_default();
             let before: BTreeSet<_> = items(before).collect();
             if !items(after.as_str()).all(|directory| before.contains(directory)) {
                 return Err(only_through_broker(CORDONED));
@@ -179,7 +180,7 @@ impl<'a> Proposed<'a> {
         }
         // A total retention that is not stored is in the broker's file. A new cluster has no broker
         // to ask, and no message to lose.
-        if self.state.brokers.by_id().is_empty() {
+        if self.state.broker_table().by_id().is_empty() {
             return Ok(());
         }
         for [local, total] in [
@@ -195,7 +196,7 @@ impl<'a> Proposed<'a> {
                 return Err(format!("{}, or set {total} as well", only_through_broker(changed)));
             }
             // With tiered storage, the broker's file may have a local retention above the new total.
-            if self.state.is_tiered()
+            if self.state.configs_in_force().is_tiered()
                 && self.may_shorten(total)
                 && owners.iter().all(|owner| self.stored(owner, local).is_none())
             {
@@ -209,20 +210,20 @@ impl<'a> Proposed<'a> {
     fn may_shorten(&self, name: &str) -> bool {
         let Some(Some(after)) = self.changes.get(name) else { return false };
         let owners = [self.resource, &ConfigResource::Broker(None)];
-        let before = owners.iter().find_map(|owner| self.state.configs.value(owner, name));
+        let before = owners.iter().find_map(|owner| self.state.config_table().value(owner, name));
         let after = number(after.as_str());
         after >= 0
             && !before.is_some_and(|before| {
-                (0..=after).contains(&number(&self.state.rules.plain(before)))
+                (0..=after).contains(&number(&self.state.rules().plain(before)))
             })
     }
 
     /// A broker without tiered storage ignores all configs of a topic that asks for it.
     fn check_tiered(&self) -> Result<(), String> {
-        let state = self.state;
+        let in_force = self.state.configs_in_force();
         if self.changes.contains_key(REMOTE)
             && self.value(self.resource, REMOTE) == "true"
-            && !state.is_tiered()
+            && !in_force.is_tiered()
         {
             return Err(format!(
                 "{REMOTE}=true needs tiered storage; if every broker has it, run `yakt configs set \
@@ -230,9 +231,10 @@ impl<'a> Proposed<'a> {
             ));
         }
         let ends = self.changes.contains_key(TIERED)
-            && state.is_tiered()
-            && !state.is_tiered_with(self.stored(&ConfigResource::Broker(None), TIERED));
-        let compared = state.configs.all().take(if ends { COMPARED_CONFIGS_MAX } else { 0 });
+            && in_force.is_tiered()
+            && !in_force.is_tiered_with(self.stored(&ConfigResource::Broker(None), TIERED));
+        let compared =
+            self.state.config_table().all().take(if ends { COMPARED_CONFIGS_MAX } else { 0 });
         let mut users = compared
             .map(|it| &it.fields)
             .filter(|it| it.name.as_str() == REMOTE)
@@ -255,12 +257,12 @@ impl<'a> Proposed<'a> {
             ResourceType::Broker => OF_BROKERS,
         };
         let changed = rules.iter().filter(move |rule| rule.inputs().any(is_changed));
-        changed.filter(move |rule| self.state.definition(of, rule.names[0]).is_some())
+        changed.filter(move |rule| definition_in(self.state, of, rule.names[0]).is_some())
     }
 
     fn check_brokers(&self) -> Result<(), String> {
         for rule in self.affected(ResourceType::Broker) {
-            let brokers = self.state.brokers.by_id().values().map(|broker| &broker.fields);
+            let brokers = self.state.broker_table().by_id().values().map(|broker| &broker.fields);
             for broker in brokers.filter(|broker| !broker.is_closed()) {
                 self.check_rule(rule, &ConfigResource::Broker(Some(broker.broker_id)))?;
             }
@@ -272,7 +274,7 @@ impl<'a> Proposed<'a> {
         for rule in self.affected(ResourceType::Topic) {
             // Only a topic with one of these configs can differ from the cluster's defaults.
             let marks = rule.switches.last().map_or(&rule.names[..], std::slice::from_ref);
-            for config in self.state.configs.all().take(COMPARED_CONFIGS_MAX) {
+            for config in self.state.config_table().all().take(COMPARED_CONFIGS_MAX) {
                 if marks.contains(&config.fields.name.as_str()) {
                     self.check_rule(rule, &config.fields.resource)?;
                 }
@@ -296,7 +298,7 @@ impl<'a> Proposed<'a> {
     }
 
     fn check_end_of_remote_storage(&self) -> Result<(), String> {
-        let was_remote = self.is_true(self.state.configs.value(self.resource, REMOTE));
+        let was_remote = self.is_true(self.state.config_table().value(self.resource, REMOTE));
         let is_on = |name| self.value(self.resource, name) == "true";
         if was_remote && !is_on(REMOTE) && !is_on(REMOTE_DELETE) {
             return Err(format!(
@@ -308,25 +310,25 @@ impl<'a> Proposed<'a> {
     }
 
     fn is_true(&self, stored: Option<&str>) -> bool {
-        stored.and_then(|text| self.state.rules.flag(text)) == Some(true)
+        stored.and_then(|text| self.state.rules().flag(text)) == Some(true)
     }
 
     /// The resource's own value after the command.
     fn stored(&self, resource: &ConfigResource, name: &str) -> Option<&str> {
         match self.changes.get(name).filter(|_| resource == self.resource) {
             Some(changed) => changed.as_ref().map(ConfigValue::as_str),
-            None => self.state.configs.value(resource, name),
+            None => self.state.config_table().value(resource, name),
         }
     }
 
     /// The value in force after the command, in its plain spelling.
     fn value(&self, resource: &ConfigResource, name: &str) -> Cow<'_, str> {
         let inherited = || {
-            let definition = self.state.definition(resource.resource_type(), name)?;
+            let definition = definition_in(self.state, resource.resource_type(), name)?;
             let name = definition.broker_name.unwrap_or(name);
             self.stored(&ConfigResource::Broker(None), name).or(definition.default)
         };
-        self.state.rules.plain(self.stored(resource, name).or_else(inherited).unwrap_or_default())
+        self.state.rules().plain(self.stored(resource, name).or_else(inherited).unwrap_or_default())
     }
 }
 

@@ -2,18 +2,13 @@
 //!
 //! YAKt takes them as cluster defaults. Each is enforced or refused, and none is only stored.
 
+use super::ConfigDefinition;
 use super::ConfigType::{self, Boolean};
 use super::broker::config;
 use super::definition::{INT_MAX, int, long};
-use super::{ConfigDefinition, plain_value};
-use crate::ConfigResource;
-use crate::state::State;
 
 /// The setting that allows topics with remote storage.
 pub(super) const TIERED: &str = "remote.log.storage.system.enable";
-
-/// Brokers with tiered storage create this topic at their start, unless a plug-in replaces it.
-const TIERED_TOPIC: &str = "__remote_log_metadata";
 
 const fn bound(name: &'static str, values: ConfigType, default: &'static str) -> ConfigDefinition {
     config(name, values, Some(default), "Limit for the config of a group. Use that of the brokers.")
@@ -127,37 +122,4 @@ pub(super) fn unenforced(name: &str) -> Option<&'static str> {
             _ => return None,
         },
     })
-}
-
-impl State {
-    /// The plain value of a setting. Version 2 stored any text, which then counts as unset.
-    fn controller_setting(&self, name: &str) -> Option<String> {
-        let definition = ConfigDefinition::find(DEFINITIONS, name)?;
-        let stored = self.configs.value(&ConfigResource::Broker(None), name);
-        let stored =
-            stored.and_then(|value| plain_value(definition, &self.rules.plain(value)).ok());
-        stored.or_else(|| self.fallbacks().get(name).or(definition.default).map(str::to_owned))
-    }
-
-    /// The value of an integer setting. `None` if there is no such setting.
-    pub fn controller_number(&self, name: &str) -> Option<u64> {
-        self.controller_setting(name)?.parse().ok()
-    }
-
-    /// Whether the controller returns leaderships to the preferred leaders.
-    pub fn rebalances_leaders(&self) -> bool {
-        self.controller_setting("auto.leader.rebalance.enable").as_deref() == Some("true")
-    }
-
-    /// Whether the brokers have tiered storage, if [`TIERED`] has the value `stored`.
-    pub(super) fn is_tiered_with(&self, stored: Option<&str>) -> bool {
-        match stored.or_else(|| self.fallbacks().get(TIERED)) {
-            Some(value) => self.rules.plain(value).trim().eq_ignore_ascii_case("true"),
-            None => self.topics.named(TIERED_TOPIC).is_some(),
-        }
-    }
-
-    pub(super) fn is_tiered(&self) -> bool {
-        self.is_tiered_with(self.configs.value(&ConfigResource::Broker(None), TIERED))
-    }
 }

@@ -199,8 +199,8 @@ pub(crate) fn check_group_limits(
         [("min", Ordering::Less, "at least"), ("max", Ordering::Greater, "at most")]
     {
         let setting = format!("group.{kind}.{side}.{}", rest.trim_start_matches("num."));
-        if let Some(limit) = state.controller_number(&setting).filter(|it| number.cmp(it) == beyond)
-        {
+        let limit = state.configs_in_force().controller_number(&setting);
+        if let Some(limit) = limit.filter(|it| number.cmp(it) == beyond) {
             return Err(format!(
                 "the value of config {name} must be {allowed} {limit}, not {number}; `yakt configs \
                  set brokers {setting}=N` changes that limit"

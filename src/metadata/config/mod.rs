@@ -12,7 +12,7 @@
 //! | file | content |
 //! |---|---|
 //! | `releases`, `controller`, `tables` | further definitions, and the choice among the tables |
-//! | `guard`, `safe_values` | the changes and the values that would harm a broker |
+//! | `guard` | the changes and the values that would harm a broker |
 //! | `fallback` | the settings from the files of Kafka's controllers |
 //! | `stored` | the harmful values that are stored already |
 //! | `typed` | reads stored values, which Kafka's controllers leave as they were typed |
@@ -29,7 +29,6 @@ mod guard;
 mod in_force;
 mod kafka;
 mod releases;
-mod safe_values;
 mod scope;
 mod stored;
 mod tables;
@@ -42,11 +41,14 @@ pub(super) use self::controller::is_hidden_setting;
 pub(super) use self::definition::edit_list;
 use self::definition::items;
 pub use self::definition::{ConfigDefinition, ConfigType};
-pub use self::in_force::{ConfigDescription, ConfigSource};
+pub(super) use self::guard::ConfigGuard;
+pub use self::in_force::{ConfigDescription, ConfigSource, ConfigsInForce};
 pub(super) use self::kafka::{check_client_configs, check_group_limits, check_readable, is_list};
 pub use self::kafka::{check_metrics_request, is_secret};
+
 pub(super) use self::scope::is_in_file;
-pub(super) use self::tables::is_plain;
+
+pub(super) use self::tables::{definition_in, is_plain};
 pub use self::typed::stored_number;
 pub(super) use self::values::plain_value;
 use super::ResourceType;

@@ -2,14 +2,11 @@
 
 use yakt_base::machine::Timestamp;
 
-use super::releases::{BROKERS, LEVEL_4_4, TOPICS_3_9, TOPICS_4_4, TOPICS_INTERNAL};
-use super::{
-    ConfigDefinition, ConfigType, broker, config_definition, config_definitions, controller, topic,
-};
-use crate::migrate::rules::Rule;
+use super::releases::{BROKERS, TOPICS_3_9, TOPICS_4_4, TOPICS_INTERNAL};
+use super::{ConfigDefinition, ConfigType, broker, config_definition, controller, topic};
 use crate::state::State;
 use crate::value::HIDDEN;
-use crate::{BrokerId, ConfigRecord, ConfigResource, Record, ResourceType, Stamped, level};
+use crate::{ConfigRecord, ConfigResource, Record, ResourceType, Stamped, level};
 
 /// The tables of Kafka mode.
 pub(super) const fn kafka_tables(of: ResourceType) -> &'static [&'static [ConfigDefinition]] {
@@ -42,63 +39,23 @@ pub(super) fn distant_default(name: &str, value: &str) -> Option<u64> {
     (!(default / 2..=default * 2).contains(&value.trim().parse().ok()?)).then_some(default)
 }
 
-impl State {
-    /// Whether the tables and the rules of Kafka mode apply.
-    pub(crate) const fn guards_configs(&self) -> bool {
-        self.kafka.is_some() && self.rules.has(Rule::SafeConfigs)
-    }
+/// Whether they applied to the command with `stamp`.
+pub(super) fn was_guarded(state: &State, stamp: Timestamp) -> bool {
+    state.kafka().and_then(|kafka| kafka.guarded_since).is_some_and(|since| since < stamp)
+}
 
-    /// Whether they applied to the command with `stamp`.
-    pub(super) fn was_guarded(&self, stamp: Timestamp) -> bool {
-        self.kafka().and_then(|kafka| kafka.guarded_since).is_some_and(|since| since < stamp)
-    }
+/// Whether brokers of Kafka 3.9 can take part.
+pub(super) fn is_at_3_9(state: &State) -> bool {
+    !state.has_level(level::OLDEST + 1)
+}
 
-    /// Whether `id` may have configs as a controller.
-    pub fn is_controller(&self, id: BrokerId) -> bool {
-        // One of Kafka's controllers may also be a broker.
-        let is_broker = self.brokers.latest(id).is_some_and(|it| !it.fields.is_closed());
-        self.kafka().filter(|_| self.guards_configs() && !is_broker).is_some_and(|kafka| {
-            kafka.controllers().any(|it| it.id == id) || kafka.registered.contains_key(&id)
-        })
-    }
-
-    /// Whether brokers of Kafka 3.9 can take part.
-    pub(super) fn is_at_3_9(&self) -> bool {
-        !self.has_level(level::OLDEST + 1)
-    }
-
-    /// The definition of a config in this cluster.
-    pub(crate) fn definition(
-        &self,
-        of: ResourceType,
-        name: &str,
-    ) -> Option<&'static ConfigDefinition> {
-        if self.guards_configs() { kafka_definition(of, name) } else { config_definition(of, name) }
-    }
-
-    /// The configs that a description lists, sorted by name. A topic's config of another release is
-    /// listed only if it `is_set`.
-    pub fn listed_configs(
-        &self,
-        of: ResourceType,
-        is_set: impl Fn(&ConfigDefinition) -> bool,
-    ) -> Vec<&'static ConfigDefinition> {
-        let further: &[_] = match of {
-            _ if !self.guards_configs() => &[],
-            ResourceType::Topic => &[
-                (TOPICS_3_9, self.is_at_3_9()),
-                (TOPICS_INTERNAL, false),
-                (TOPICS_4_4, self.has_level(LEVEL_4_4)),
-            ],
-            ResourceType::Broker => &[(BROKERS, true), (controller::DEFINITIONS, true)],
-        };
-        let mut all = Vec::from_iter(config_definitions(of));
-        for (table, is_current) in further {
-            all.extend(table.iter().filter(|it| *is_current || is_set(it)));
-        }
-        all.sort_by_key(|definition| definition.name);
-        all
-    }
+/// The definition of a config in this cluster.
+pub(crate) fn definition_in(
+    state: &State,
+    of: ResourceType,
+    name: &str,
+) -> Option<&'static ConfigDefinition> {
+    if state.guards_configs() { kafka_definition(of, name) } else { config_definition(of, name) }
 }
 
 /// Whether Kafka defines the config `name` of `owner`, and not as a secret.

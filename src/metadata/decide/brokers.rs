@@ -41,7 +41,7 @@ impl Decider<'_> {
     ) -> Result<Decision, Rejection> {
         let id = change.broker_id;
         self.state.kafka().map_or(Ok(()), |kafka| check_free(kafka, id))?;
-        let former = self.state.brokers.latest(id);
+        let former = self.brokers().latest(id);
         let live = former.filter(|former| !former.fields.is_closed());
         if let Some(live) = live {
             if let Some(session) =
@@ -54,7 +54,7 @@ impl Decider<'_> {
             let is_over = is_fenced && replaces == Some(live.fields.broker_epoch);
             if live.fields.session_timeout_ms.is_none() || !is_over {
                 let remedy = match live.fields.session_timeout_ms {
-                    _ if !self.state.rules.has(Rule::HelpfulRefusals) => "",
+                    _ if !self.state.rules().has(Rule::HelpfulRefusals) => "",
                     Some(_) if change.session.is_some() => "; try again when its session is over",
                     _ => "; unregister it first",
                 };
@@ -63,7 +63,7 @@ impl Decider<'_> {
                 return Err(Rejection::new(RejectionCode::DuplicateBroker, message));
             }
         }
-        if self.state.brokers.get(&change.uuid.into()).is_some() {
+        if self.brokers().get(&change.uuid.into()).is_some() {
             let message = format!(
                 "the UUID {} belongs to an earlier registration; send another internalUUID, or none",
                 change.uuid
@@ -98,11 +98,11 @@ impl Decider<'_> {
         records.push(record.clone());
         let mut decision = Decision::records(records).answering(record);
         // Kafka's brokers name the epochs of ISR members, so their requests become stale anyway.
-        let names_ids = self.state.kafka.is_none();
-        if former.is_some() && names_ids && self.state.rules.has(Rule::RenewedPartitions) {
+        let names_ids = self.state.kafka().is_none();
+        if former.is_some() && names_ids && self.state.rules().has(Rule::RenewedPartitions) {
             decision
                 .steps
-                .push_back(Step::Renew { broker: id, rest: self.state.partitions.all_slots() });
+                .push_back(Step::Renew { broker: id, rest: self.partitions().all_slots() });
         }
         decision.steps.extend(restart.into_iter().flatten());
         decision.steps.extend(self.rejoining(id));
@@ -119,8 +119,8 @@ impl Decider<'_> {
         after: &RegisterBrokerRecord,
         is_clean: bool,
     ) -> Option<Vec<Step>> {
-        let (broker, partitions) = (after.broker_id, &self.state.partitions);
-        let has_other_disks = self.state.rules.has(Rule::LostDirectories)
+        let (broker, partitions) = (after.broker_id, &self.partitions());
+        let has_other_disks = self.state.rules().has(Rule::LostDirectories)
             && match self.state.kafka() {
                 // The replicas of a broker from before Kafka mode have no messages.
                 Some(kafka) if before.is_closed() && kafka.is_lost(before.broker_epoch) => false,
@@ -135,9 +135,10 @@ impl Decider<'_> {
                 partitions.with_eligible().chain(partitions.in_sync(broker, Slot::MIN)).collect();
             slots.sort();
             slots.dedup();
-            let marks = (has_other_disks && self.state.rules.has(Rule::ComparedLogs)).then(|| {
-                Step::replicas(self.state, broker, ReplicaChange::Displace { is_unclean })
-            });
+            let marks =
+                (has_other_disks && self.state.rules().has(Rule::ComparedLogs)).then(|| {
+                    Step::replicas(self.state, broker, ReplicaChange::Displace { is_unclean })
+                });
             let rows =
                 Step::rows(RowChange::Restart { broker, is_unclean, has_other_disks }, slots);
             let crash = is_unclean.then_some(Step::Crash { broker, from: Slot::MIN });
@@ -158,7 +159,7 @@ impl Decider<'_> {
             in_controlled_shutdown: before.in_controlled_shutdown,
             ..registered(change, before.epoch, before.broker_epoch)
         };
-        if amended == *before || !self.state.rules.has(Rule::AmendedRegistration) {
+        if amended == *before || !self.state.rules().has(Rule::AmendedRegistration) {
             return Ok(Decision::unchanged(live.clone()));
         }
         self.check_session(change.broker_id, session)?;
@@ -166,7 +167,7 @@ impl Decider<'_> {
         let is_fenced = before.broker_status == BrokerStatus::Fenced;
         // Kafka mode knows the directory of each replica, and takes only the lost ones offline.
         let restart =
-            self.restart(before, &next, true).filter(|_| is_fenced || self.state.kafka.is_none());
+            self.restart(before, &next, true).filter(|_| is_fenced || self.state.kafka().is_none());
         Ok(match restart {
             Some(restart) => {
                 let mut decision = Decision::records(records_of(self.state, next, self.now));
@@ -200,7 +201,7 @@ impl Decider<'_> {
         if log_dirs.iter().any(|dir| dir.as_u128() < RESERVED_DIRS) {
             return invalid("logDirs: ids below 100 are reserved; use random UUIDs");
         }
-        let owners = log_dirs.iter().filter_map(|dir| self.state.brokers.owner_of_dir(dir));
+        let owners = log_dirs.iter().filter_map(|dir| self.brokers().owner_of_dir(dir));
         if let Some(owner) = owners.into_iter().find(|owner| *owner != id) {
             return invalid(&format!("logDirs: a log directory belongs to broker {owner}"));
         }
@@ -235,7 +236,7 @@ impl Decider<'_> {
     /// Applies an operator's change of a broker. The answer is the record of the change.
     pub(super) fn update_broker(&self, change: &UpdateBroker) -> Result<Decision, Rejection> {
         let before = self.live_broker(&change.broker)?;
-        let next = updated(&before.fields, change, self.state.rules.has(Rule::LastingShutdown))?;
+        let next = updated(&before.fields, change, self.state.rules().has(Rule::LastingShutdown))?;
         let (decision, answer) = self.change_broker(before, next);
         Ok(decision.answering(answer))
     }
@@ -243,7 +244,7 @@ impl Decider<'_> {
     /// The live broker that a heartbeat identifies.
     pub(super) fn session(&self, broker: Incarnation) -> Result<&BrokerEntry, Rejection> {
         let Incarnation { broker_id, broker_epoch } = broker;
-        let registered = self.state.brokers.latest(broker_id);
+        let registered = self.brokers().latest(broker_id);
         let is_same = |registered: &&BrokerEntry| {
             registered.fields.broker_epoch == broker_epoch && !registered.fields.is_closed()
         };
@@ -256,7 +257,7 @@ impl Decider<'_> {
 
     pub(super) fn fence_broker(&self, broker: Incarnation) -> Result<Decision, Rejection> {
         let before = self.session(broker)?;
-        let lasts = self.state.rules.has(Rule::LastingShutdown);
+        let lasts = self.state.rules().has(Rule::LastingShutdown);
         let is_stopping = lasts && before.fields.in_controlled_shutdown;
         Ok(self.set_status(before, BrokerStatus::Fenced, is_stopping))
     }
@@ -312,7 +313,8 @@ impl Decider<'_> {
     ) -> (Decision, Entry) {
         let id = next.broker_id;
         let (was_active, is_active) = (before.fields.is_active(), next.is_active());
-        let has_other_dirs = self.state.kafka.is_some() && next.log_dirs != before.fields.log_dirs;
+        let has_other_dirs =
+            self.state.kafka().is_some() && next.log_dirs != before.fields.log_dirs;
         let records = records_of(self.state, next, self.now);
         let change = records[1].clone();
         let mut decision = Decision::records(records);
@@ -321,7 +323,7 @@ impl Decider<'_> {
         } else if is_active && !was_active {
             decision.steps.extend(self.returning(id));
         } else if has_other_dirs {
-            let slots = self.state.partitions.in_sync(id, Slot::MIN);
+            let slots = self.partitions().in_sync(id, Slot::MIN);
             decision.steps.push_back(Step::rows(RowChange::LeaveOffline(id), slots));
         }
         (decision, change)
@@ -329,7 +331,7 @@ impl Decider<'_> {
 
     /// The step that elects leaders for the leaderless partitions of a broker that became active.
     pub(super) fn returning(&self, broker: BrokerId) -> Option<Step> {
-        let slots: Vec<_> = self.state.partitions.leaderless_of(broker).collect();
+        let slots: Vec<_> = self.partitions().leaderless_of(broker).collect();
         (!slots.is_empty()).then(|| Step::rows(RowChange::Return, slots))
     }
 }

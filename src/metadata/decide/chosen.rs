@@ -1,13 +1,64 @@
-//! Installs the leaders that a node has chosen after a comparison of logs.
+//! Gives offline partitions the leaders that an operator's repair, or a node's comparison of logs,
+//! has chosen.
+//!
+//! A move and an election could do almost the same as a repair. But an election cannot name its
+//! winner, and a Kafka broker that leads alone never reports the ISR that would complete the move.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::step::Step;
 use super::{Decider, Decision};
-use crate::state::{LeadClaim, Row, Slot};
-use crate::{ChosenLeader, ChosenLeaders, ElectionCause, Mandate, Rejection, RejectionCode};
+use crate::state::{LeadClaim, Replicas, Row, Slot};
+use crate::view::Vacancy;
+use crate::{
+    BrokerId, ChosenLeader, ChosenLeaders, ElectionCause, Mandate, PartitionRepair, Rejection,
+    RejectionCode,
+};
 
 impl Decider<'_> {
+    /// Skips the partitions that have changed, and those whose new leader has failed.
+    pub(super) fn repair(&self, all: &[PartitionRepair]) -> Result<Decision, Rejection> {
+        // A map by slot, so that a partition that is named twice changes only once.
+        let repaired: BTreeMap<_, _> =
+            all.iter().rev().filter_map(|it| self.repaired(it, true)).collect();
+        if repaired.is_empty() {
+            let message =
+                "the partitions or their brokers have just changed; plan the repair again";
+            return Err(Rejection::new(RejectionCode::StalePartitionEpoch, message));
+        }
+        let entries = repaired.iter().filter_map(|(slot, next)| self.next_partition(*slot, next));
+        Ok(Decision { answer: None, ..Decision::records(entries) })
+    }
+
+    /// The partition under its new leader. A repair `ends_move` if that leader completes it.
+    fn repaired(&self, change: &PartitionRepair, ends_move: bool) -> Option<(Slot, Replicas)> {
+        let slot = self.slot(&change.topic, change.partition_id).ok()?;
+        let (row, leader) = (self.partitions().row(slot), change.leader);
+        let before = row.lists();
+        let mut next = match &change.replicas {
+            Some(all) => Replicas { all: all.clone(), ..Replicas::default() },
+            None => Replicas { last_leader: None, ..before.to_replicas() },
+        };
+        let is_fit = |(place, id): (usize, &BrokerId)| {
+            !next.all[..place].contains(id)
+                && if before.all.contains(id) {
+                    *id != leader || self.state.can_lead(row, leader)
+                } else {
+                    self.state.is_electable(*id) && self.state.takes_replicas(*id)
+                }
+        };
+        let is_possible = row.partition_epoch() == change.partition_epoch
+            && before.leader.is_none()
+            && next.all.len() <= before.all.len()
+            && next.all.contains(&leader)
+            && next.all.iter().enumerate().all(is_fit);
+        next.elect_uncleanly(leader);
+        if ends_move {
+            next.complete_reassignment();
+        }
+        is_possible.then_some((slot, next))
+    }
+
     /// Skips each choice whose partition or brokers have changed.
     pub(super) fn install_leaders(&self, change: &ChosenLeaders) -> Result<Decision, Rejection> {
         let (mut decision, mut elected) = (Decision::default(), BTreeSet::new());
@@ -25,10 +76,10 @@ impl Decider<'_> {
 
     fn with_leader(&self, change: &ChosenLeaders, choice: &ChosenLeader) -> Option<(Slot, Row)> {
         let (slot, mut next) =
-            self.revived(&choice.revival, change.cause == ElectionCause::Repair)?;
-        let row = self.state.partitions.row(slot);
-        let vacancy = self.state.vacancy_in(slot)?;
-        let claim = self.state.partitions.marks.of(slot, choice.revival.leader).claim;
+            self.repaired(&choice.repair, change.cause == ElectionCause::Repair)?;
+        let row = self.partitions().row(slot);
+        let vacancy = Vacancy::in_slot(self.state, slot)?;
+        let claim = self.partitions().marks.of(slot, choice.repair.leader).claim;
         let regained = claim.filter(|_| choice.is_proven);
         let is_allowed = change.cause != ElectionCause::Automatic
             || vacancy.mandate? != Mandate::LostClaim
@@ -36,7 +87,7 @@ impl Decider<'_> {
         if !is_allowed || vacancy.last_change > change.asked {
             return None;
         }
-        let leader = choice.revival.leader;
+        let leader = choice.repair.leader;
         if regained == Some(LeadClaim::Complete)
             || row.is_complete(leader)
             || vacancy.intact.contains(&leader)
@@ -55,7 +106,8 @@ impl Decider<'_> {
     fn refusal_of(&self, change: &ChosenLeaders) -> Rejection {
         let first =
             if let ElectionCause::Request(all) = &change.cause { all.first() } else { None };
-        let vacancy = first.map(|(topic, id)| Ok(self.state.vacancy_in(self.slot(topic, *id)?)));
+        let vacancy =
+            first.map(|(topic, id)| Ok(Vacancy::in_slot(self.state, self.slot(topic, *id)?)));
         let (code, message) = match vacancy {
             Some(Err(unknown)) => return unknown,
             None => (

@@ -2,7 +2,8 @@
 
 use super::{Decider, Decision};
 use crate::config::{
-    ConfigDefinition, ConfigType, Proposed, check_readable, edit_list, plain_value,
+    ConfigDefinition, ConfigGuard, ConfigType, Proposed, check_readable, definition_in, edit_list,
+    plain_value,
 };
 use crate::limits::{CONFIG_CHANGES_MAX, CONFIG_VALUE_CHARS_MAX};
 use crate::migrate::rules::Rule;
@@ -19,7 +20,7 @@ impl Decider<'_> {
     pub(super) fn alter_configs(&self, change: &AlterConfigs) -> Result<Decision, Rejection> {
         let AlterConfigs { resource, changes } = change;
         if let ConfigResource::Topic(name) = resource
-            && self.state.topics.named(name.as_str()).is_none()
+            && self.topics().named(name.as_str()).is_none()
         {
             let message = format!("there is no topic {name}");
             return Err(Rejection::new(RejectionCode::UnknownTopic, message));
@@ -64,15 +65,17 @@ impl Decider<'_> {
         }
         let mut records = Vec::with_capacity(changes.len());
         let mut proposed = Proposed::new(self.state, resource);
+        let guard = ConfigGuard(self.state);
         for (n, change @ ConfigChange { name, operation }) in changes.iter().enumerate() {
             if changes[..n].iter().any(|other| other.name == *name) {
                 return Err(invalid_config(format!("config {name} is listed twice")));
             }
-            self.state.check_safe(resource, change, false).map_err(invalid_config)?;
-            let Some(definition) = self.state.definition(resource.resource_type(), name.as_str())
+            guard.check_safe(resource, change, false).map_err(invalid_config)?;
+            let Some(definition) =
+                definition_in(self.state, resource.resource_type(), name.as_str())
             else {
                 // Kafka's protocol stores any name.
-                let is_stored = self.state.configs.value(resource, name.as_str()).is_some();
+                let is_stored = self.state.config_table().value(resource, name.as_str()).is_some();
                 if self.state.guards_configs() && is_stored && *operation == ConfigOperation::Delete
                 {
                     let record = self.reset(resource, name);
@@ -82,11 +85,11 @@ impl Decider<'_> {
                 return Err(invalid_config(format!("there is no config {name} for {resource}")));
             };
             if *operation != ConfigOperation::Delete {
-                self.state.check_settable(resource, definition).map_err(invalid_config)?;
+                guard.check_settable(resource, definition).map_err(invalid_config)?;
             }
-            let before = self.state.configs.get(resource, name.as_str());
+            let before = self.state.config_table().get(resource, name.as_str());
             let value = self.changed_value(resource, definition, operation)?;
-            if self.state.kafka.is_some() {
+            if self.state.kafka().is_some() {
                 check_readable(name, value.as_ref()).map_err(invalid_config)?;
             }
             let is_same = before.map_or(value.is_none(), |before| before.fields.value == value);
@@ -100,7 +103,7 @@ impl Decider<'_> {
             };
             records.push((record.clone(), (!is_same).then_some(record)));
         }
-        if self.state.rules.has(Rule::KafkaConfigs) {
+        if self.state.rules().has(Rule::KafkaConfigs) {
             proposed.check().map_err(invalid_config)?;
         }
         proposed.check_safe(false).map_err(invalid_config)?;
@@ -124,7 +127,7 @@ impl Decider<'_> {
         operation: &ConfigOperation,
     ) -> Result<Option<ConfigValue>, Rejection> {
         let name = definition.name;
-        let is_like_kafka = self.state.rules.has(Rule::KafkaConfigs);
+        let is_like_kafka = self.state.rules().has(Rule::KafkaConfigs);
         let value = match operation {
             ConfigOperation::Delete => return Ok(None),
             ConfigOperation::Set(value) => value.clone(),
@@ -135,9 +138,9 @@ impl Decider<'_> {
                     )));
                 }
                 let present = if is_like_kafka {
-                    self.state.value_in_force(resource, definition).0
+                    self.state.configs_in_force().value(resource, definition).0
                 } else {
-                    self.state.configs.value(resource, name).or(definition.default)
+                    self.state.config_table().value(resource, name).or(definition.default)
                 };
                 let is_added = matches!(operation, ConfigOperation::Append(_));
                 let list = edit_list(present.unwrap_or_default(), changed.as_str(), is_added);
@@ -148,7 +151,7 @@ impl Decider<'_> {
             |allowed| invalid_config(format!("the value of config {name} must be {allowed}"));
         if is_like_kafka {
             let plain = if self.state.guards_configs() {
-                self.state.safe_value(definition, value.as_str())
+                ConfigGuard(self.state).safe_value(definition, value.as_str())
             } else {
                 plain_value(definition, value.as_str())
             };

@@ -11,14 +11,14 @@
 //! only one replica. A broker answers questions about its logs only after it was unfenced.
 
 use super::Decider;
-use crate::state::{Entry, Replicas, Row, Slot, State, TopicNumber};
+use crate::state::{Entry, Replicas, Row, Slot, TopicNumber, first_epochs};
 use crate::{BrokerId, Election, PartitionId, Uuid};
 
 /// Whether an election may choose a replica that lacks messages.
 #[derive(Clone, Copy)]
 pub(super) enum Unclean {
     Never,
-    /// See [`State::may_elect_uncleanly`].
+    /// See [`may_elect_uncleanly`](crate::ConfigsInForce::may_elect_uncleanly).
     IfAllowed,
     Always,
 }
@@ -67,17 +67,6 @@ impl Row {
     }
 }
 
-impl State {
-    /// Whether the topic's configs allow an unclean election, and the partition awaits no better
-    /// replica after a restore.
-    pub(crate) fn may_elect_uncleanly(&self, row: &Row) -> bool {
-        let lists = row.lists();
-        let mut better = lists.isr.iter().chain(lists.elr).chain(&lists.last_leader);
-        self.allows_unclean_leaders(&self.topics[row.topic()].fields.name)
-            && !better.any(|id| self.is_awaited(*id))
-    }
-}
-
 impl Decider<'_> {
     /// Completes the change of `row` to `next`, whose replicas and ISR the caller has set.
     pub(super) fn elect(&self, row: &Row, next: &mut Replicas, unclean: Unclean) {
@@ -101,7 +90,7 @@ impl Decider<'_> {
             let last = next.last_leader.filter(|id| is_last_hope && can_lead(*id));
             let is_allowed = match unclean {
                 Unclean::Never => false,
-                Unclean::IfAllowed => self.state.may_elect_uncleanly(row),
+                Unclean::IfAllowed => self.state.configs_in_force().may_elect_uncleanly(row),
                 Unclean::Always => true,
             };
             let others = next.all.iter().copied().filter(|id| is_allowed && can_lead(*id));
@@ -134,7 +123,7 @@ impl Decider<'_> {
     /// The last member of an ISR is known to have all records. So it stays, and only its leadership
     /// ends, unless it becomes an eligible leader replica.
     pub(super) fn partition_without(&self, slot: Slot, broker: BrokerId) -> Option<Row> {
-        let row = self.state.partitions.row(slot);
+        let row = self.partitions().row(slot);
         let mut next = row.lists().to_replicas();
         let is_last = next.isr == [broker];
         next.isr.retain(|id| *id != broker);
@@ -157,7 +146,7 @@ impl Decider<'_> {
         broker: BrokerId,
         is_emptied: bool,
     ) -> Option<Row> {
-        let row = self.state.partitions.row(slot);
+        let row = self.partitions().row(slot);
         let lists = row.lists();
         let has_claim = lists.isr.contains(&broker) || lists.last_leader == Some(broker);
         let is_deposed = is_emptied && has_claim && lists.all.len() > 1;
@@ -177,7 +166,7 @@ impl Decider<'_> {
 
     /// A partition with a newly elected leader, or `None` if there is no candidate.
     pub(super) fn partition_with_leader(&self, slot: Slot) -> Option<Row> {
-        let row = self.state.partitions.row(slot);
+        let row = self.partitions().row(slot);
         let mut next = row.lists().to_replicas();
         self.elect(row, &mut next, Unclean::IfAllowed);
         self.next_row(row, &next)
@@ -190,7 +179,7 @@ impl Decider<'_> {
     /// records of the previous incarnation, so it must become stale. KRaft needs no such rule,
     /// because its brokers send broker epochs (KIP-903).
     pub(super) fn renewed(&self, slot: Slot, broker: BrokerId) -> Option<Row> {
-        let row = self.state.partitions.get(slot)?;
+        let row = self.partitions().get(slot)?;
         let lists = row.lists();
         let may_join =
             lists.leader.is_some() && lists.all.contains(&broker) && !lists.isr.contains(&broker);
@@ -199,7 +188,7 @@ impl Decider<'_> {
 
     /// The next entry of a partition, or `None` if nothing changes.
     pub(super) fn next_partition(&self, slot: Slot, next: &Replicas) -> Option<Entry> {
-        let row = self.next_row(self.state.partitions.row(slot), next)?;
+        let row = self.next_row(self.partitions().row(slot), next)?;
         Some(self.state.partition_entry(row))
     }
 
@@ -231,7 +220,7 @@ impl Decider<'_> {
         let isr = self.first_isr(&all);
         let leader = isr.iter().copied().find(|id| self.state.is_electable(*id));
         Row::new(topic, id, self.now, &Replicas { all, isr, leader, ..Replicas::default() })
-            .with_epochs(self.state.first_epochs(topic))
+            .with_epochs(first_epochs(self.state, topic))
     }
 
     /// The ISR of a new partition.
@@ -246,6 +235,6 @@ impl Decider<'_> {
 
     /// The internal UUID of the latest incarnation of a broker id.
     pub(super) fn uuid_of(&self, id: BrokerId) -> Option<Uuid> {
-        self.state.brokers.latest(id).map(|broker| broker.fields.uuid)
+        self.brokers().latest(id).map(|broker| broker.fields.uuid)
     }
 }

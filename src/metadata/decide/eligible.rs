@@ -18,12 +18,13 @@ impl Decider<'_> {
     /// The size of the ISR from which a partition commits messages.
     pub(super) fn minimum(&self, row: &Row) -> usize {
         let (state, topic) = (self.state, row.topic());
-        let own = ConfigResource::Topic(state.topics[topic].fields.name.clone());
+        let own = ConfigResource::Topic(state.topic_table()[topic].fields.name.clone());
         let owners = [own, ConfigResource::Broker(None)];
-        let set = owners.iter().find_map(|owner| state.read_min_isr(owner, state.rules));
+        let set = owners.iter().find_map(|owner| state.min_isr().read(owner, state.rules()));
         let set = set.or_else(|| state.fallbacks().get(MIN_ISR)?.parse().ok());
-        let first = state.partitions.slot(topic, PartitionId::MIN);
-        first.map_or(row, |slot| state.partitions.row(slot)).lists().all.len().min(set.unwrap_or(1))
+        let first = self.partitions().slot(topic, PartitionId::MIN);
+        let first = first.map_or(row, |slot| self.partitions().row(slot));
+        first.lists().all.len().min(set.unwrap_or(1))
     }
 
     /// Sets the ELR and the last known leader of `next`, before the election. An awaited broker
@@ -47,19 +48,19 @@ impl Decider<'_> {
     /// The minimum for all brokers, if the cluster has none. It is lower than that of no broker.
     fn first_minimum(&self) -> String {
         let (state, given) = (self.state, self.state.fallbacks().get(MIN_ISR).unwrap_or("1"));
-        if !state.rules.has(Rule::ReadFiles) {
+        if !state.rules().has(Rule::ReadFiles) {
             return given.to_owned();
         }
-        let own = state.brokers().map(|it| state.broker_min_isr(it.fields.broker_id));
-        own.fold(state.default_min_isr(), usize::max).to_string()
+        let own = state.brokers().map(|it| state.min_isr().of_broker(it.fields.broker_id));
+        own.fold(state.min_isr().cluster_default(), usize::max).to_string()
     }
 
     /// Refuses to turn eligible leader replicas on while their minimum could override a higher one.
     pub(super) fn check_minimum_is_known(&self) -> Result<(), Rejection> {
         let state = self.state;
-        if !state.rules.has(Rule::ReadFiles)
+        if !state.rules().has(Rule::ReadFiles)
             || state.keeps_elr()
-            || state.assumed_min_isr().is_none()
+            || state.min_isr().assumed().is_none()
         {
             return Ok(());
         }
@@ -73,9 +74,9 @@ impl Decider<'_> {
     /// Unlike an operator's update, this lowers the minimum of no broker.
     pub(super) fn turn_on_eligible(&self) -> Result<Decision, Rejection> {
         let state = self.state;
-        let default = state.read_min_isr(&ConfigResource::Broker(None), state.rules);
+        let default = state.min_isr().read(&ConfigResource::Broker(None), state.rules());
         let mut own =
-            state.brokers().map(|it| state.broker_min_isr(it.fields.broker_id)).peekable();
+            state.brokers().map(|it| state.min_isr().of_broker(it.fields.broker_id)).peekable();
         let is_due = state.wants_eligible()
             && own.peek().is_some()
             && own.all(|it| default.is_none_or(|all| it <= all));
@@ -87,9 +88,10 @@ impl Decider<'_> {
 
     /// The steps after which all brokers have one minimum, which the controller knows.
     pub(super) fn one_minimum(&self) -> Vec<Step> {
-        let has = |owner: &ConfigResource| self.state.configs.value(owner, MIN_ISR).is_some();
+        let has =
+            |owner: &ConfigResource| self.state.config_table().value(owner, MIN_ISR).is_some();
         let default = Some(ConfigResource::Broker(None)).filter(|all| !has(all));
-        let single = self.state.brokers.by_id().keys().map(|id| ConfigResource::Broker(Some(*id)));
+        let single = self.brokers().by_id().keys().map(|id| ConfigResource::Broker(Some(*id)));
         let changes = default
             .map(|all| (all, self.first_minimum().parse().ok()))
             .into_iter()
@@ -114,9 +116,9 @@ impl Decider<'_> {
         let topic = match owner {
             None => return decision,
             Some(ConfigResource::Broker(_)) => None,
-            Some(ConfigResource::Topic(name)) => self.state.topics.by_name().get(name).copied(),
+            Some(ConfigResource::Topic(name)) => self.topics().by_name().get(name).copied(),
         };
-        let partitions = &self.state.partitions;
+        let partitions = &self.partitions();
         let is_concerned = |slot: &Slot| topic.is_none_or(|it| it == partitions.row(*slot).topic());
         let slots = partitions.with_eligible().filter(is_concerned);
         decision.steps.push_back(Step::rows(RowChange::ForgetEligible, slots));
@@ -125,8 +127,7 @@ impl Decider<'_> {
 
     /// An empty ISR commits nothing under any minimum, so its partition keeps the lists.
     pub(super) fn partition_without_eligible(&self, slot: Slot) -> Option<Row> {
-        let row =
-            Some(self.state.partitions.row(slot)).filter(|row| !row.lists().isr.is_empty())?;
+        let row = Some(self.partitions().row(slot)).filter(|row| !row.lists().isr.is_empty())?;
         self.next_row(
             row,
             &Replicas { elr: Vec::new(), last_leader: None, ..row.lists().to_replicas() },

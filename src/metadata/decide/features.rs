@@ -15,9 +15,9 @@ impl Decider<'_> {
     /// Whether the cluster is too new to lose data by a lower level. Kafka's operators choose the
     /// first levels when they format the disks.
     fn may_choose_features(&self) -> bool {
-        self.state.rules.has(Rule::ChosenFeatures)
-            && self.state.brokers.by_id().is_empty()
-            && self.state.topics.len() == 0
+        self.state.rules().has(Rule::ChosenFeatures)
+            && self.brokers().by_id().is_empty()
+            && self.topics().len() == 0
     }
 
     /// Sets several levels: all of them, or none.
@@ -80,17 +80,17 @@ impl Decider<'_> {
             )));
         }
 
-        if *level == 0 && is_needed && self.state.kafka.is_some() {
+        if *level == 0 && is_needed && self.state.kafka().is_some() {
             return Err(unsupported(format!(
                 "Kafka's brokers need {name}; it cannot be turned off"
             )));
         }
         let present = self.state.feature_level(name.as_str());
-        let undoes = self.state.kafka.is_none()
+        let undoes = self.state.kafka().is_none()
             || level::LASTING.iter().any(|it| level < it && *it <= present);
         let lossy = feature.is_downgrade_lossy && undoes && !self.may_choose_features();
         if *level < present && (lossy || !allow_downgrade) {
-            let reason = match (lossy, self.state.rules.has(Rule::HelpfulRefusals)) {
+            let reason = match (lossy, self.state.rules().has(Rule::HelpfulRefusals)) {
                 (true, true) => "could lose data, because the cluster has had brokers or topics",
                 (true, false) => "could lose data",
                 (false, true) => "needs allowDowngrade",
@@ -103,7 +103,7 @@ impl Decider<'_> {
             self.check_supported(name, *level)?;
         }
         let fields = FeatureLevelRecord { name: name.clone(), feature_level: *level };
-        match self.state.features.get(name.as_str()) {
+        match self.state.feature_table().get(name.as_str()) {
             Some(before) if before.fields == fields => Ok(Decision::unchanged(before.clone())),
             _ => Ok(Decision::record(Stamped { timestamp: self.now, fields })),
         }

@@ -15,30 +15,31 @@
 
 use std::collections::VecDeque;
 
-use super::state::{Entry, Note, State};
+use super::state::{Brokers, Entry, Note, Partitions, State, Topics};
 use super::{Command, Rejection, Submission, Timestamp};
 
 mod brokers;
 mod chosen;
 mod configs;
+mod dry_run;
 mod elections;
 mod eligible;
 mod features;
-mod goals;
 mod jobs;
 mod kafka;
 mod partitions;
 mod placement;
-mod proposer;
 mod reassignments;
-mod repair;
 mod security;
 mod settings;
 mod step;
 mod tokens;
 mod topics;
 
-pub(super) use self::kafka::{decide_after_search, mend};
+pub use self::dry_run::DryRun;
+pub use self::jobs::throttle_of_copy;
+pub use self::kafka::kafka_obstacles;
+pub(super) use self::kafka::{decide_after_search, kafka_findings, mend};
 use self::step::Step;
 
 /// Largest number of partitions that one part of a decision changes. A part takes about 1 ms. No
@@ -129,7 +130,7 @@ pub(super) fn decide(
     decider.check_phase(command)?;
     if *is_trusted || command.needs_kafka_mode() {
         decider.kafka()?;
-    } else if state.kafka.is_some() {
+    } else if state.kafka().is_some() {
         decider.check_harmless(command)?;
     }
     decider.decide(command)
@@ -142,7 +143,19 @@ struct Decider<'a> {
     now: Timestamp,
 }
 
-impl Decider<'_> {
+impl<'a> Decider<'a> {
+    const fn brokers(&self) -> &'a Brokers {
+        self.state.broker_table()
+    }
+
+    const fn topics(&self) -> &'a Topics {
+        self.state.topic_table()
+    }
+
+    const fn partitions(&self) -> &'a Partitions {
+        self.state.partition_table()
+    }
+
     fn decide(&self, command: &Command) -> Result<Decision, Rejection> {
         match command {
             Command::RegisterBroker(change) => self.register_broker(change, None),

@@ -6,7 +6,7 @@ use super::elections::Unclean;
 use super::{Decider, Decision};
 use crate::limits::{ELECTIONS_MAX, REPLICAS_MAX};
 use crate::migrate::rules::Rule;
-use crate::state::{BrokerEntry, Entry, Replicas, Row, Slot};
+use crate::state::{BrokerEntry, Entry, Replicas, Row, Slot, first_epochs};
 use crate::{
     AlterPartition, BrokerId, BrokerRef, CreatePartition, ElectLeaders, Election, Incarnation,
     IsrMember, LeaderChoice, PartitionId, PartitionRecord, Rejection, RejectionCode, Stamped, Uuid,
@@ -15,11 +15,11 @@ use crate::{
 impl Decider<'_> {
     pub(super) fn create_partition(&self, change: &CreatePartition) -> Result<Decision, Rejection> {
         let CreatePartition { topic, partition_id, .. } = change;
-        let Some(number) = self.state.topics.number(topic) else {
+        let Some(number) = self.topics().number(topic) else {
             return Err(unknown_topic(topic));
         };
-        if self.state.partitions.slot(number, *partition_id).is_some() {
-            let name = &self.state.topics[number].fields.name;
+        if self.partitions().slot(number, *partition_id).is_some() {
+            let name = &self.topics()[number].fields.name;
             let message = format!("partition {partition_id} of topic {name} already exists");
             return Err(Rejection::new(RejectionCode::DuplicatePartition, message));
         }
@@ -30,7 +30,7 @@ impl Decider<'_> {
             Some(isr) => self.given_isr(isr, &replicas)?,
             None => self.first_isr(&replicas),
         };
-        let (partition_epoch, leader_epoch) = self.state.first_epochs(number);
+        let (partition_epoch, leader_epoch) = first_epochs(self.state, number);
         let fields = PartitionRecord {
             partition_id: *partition_id,
             topic: *topic,
@@ -47,11 +47,11 @@ impl Decider<'_> {
             below_min_isr: false,
         };
         let rails = self.state.guard_rails();
-        let present = self.state.partitions.of_topic(number, PartitionId::MIN);
+        let present = self.partitions().of_topic(number, PartitionId::MIN);
         let count = rails.max_partitions.map_or(0, |_| present.count() + 1);
         // A move may end, or be cancelled.
         let factor = fields.replicas.len() - fields.removing.len().max(fields.adding.len());
-        rails.check_growth(&self.state.topics[number].fields.name, count, factor)?;
+        rails.check_growth(&self.topics()[number].fields.name, count, factor)?;
         let row = self.state.row_of(&Stamped { timestamp: self.now, fields });
         Ok(Decision::record(self.state.partition_entry(row)))
     }
@@ -59,7 +59,7 @@ impl Decider<'_> {
     /// Refuses a replica on a broker that has no open directory. A broker that an operator has
     /// cordoned may only keep a `present` replica.
     pub(super) fn check_cordon(&self, id: BrokerId, present: &[BrokerId]) -> Result<(), Rejection> {
-        if self.state.has_cordon(id) && !present.contains(&id) {
+        if self.state.jobs().has_cordon(id) && !present.contains(&id) {
             let message =
                 format!("broker {id} is cordoned; `yakt brokers uncordon {id}` allows it");
             return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
@@ -118,7 +118,7 @@ impl Decider<'_> {
         replicas: &[BrokerId],
     ) -> Result<Vec<BrokerId>, Rejection> {
         let isr = self.among(replicas, isr, RejectionCode::InvalidIsr, "ISR")?;
-        if let Some(id) = isr.iter().find(|id| !self.state.brokers.is_active(**id)) {
+        if let Some(id) = isr.iter().find(|id| !self.brokers().is_active(**id)) {
             let message =
                 format!("ISR: broker {id} is fenced or shutting down, and cannot be in sync");
             return Err(Rejection::new(RejectionCode::BrokerFenced, message));
@@ -163,8 +163,8 @@ impl Decider<'_> {
 
     /// The slot of a partition.
     pub(super) fn slot(&self, topic: &Uuid, id: PartitionId) -> Result<Slot, Rejection> {
-        let number = self.state.topics.number(topic).ok_or_else(|| unknown_topic(topic))?;
-        self.state.partitions.slot(number, id).ok_or_else(|| {
+        let number = self.topics().number(topic).ok_or_else(|| unknown_topic(topic))?;
+        self.partitions().slot(number, id).ok_or_else(|| {
             let message = format!("topic {topic} has no partition {id}");
             Rejection::new(RejectionCode::UnknownPartition, message)
         })
@@ -179,7 +179,7 @@ impl Decider<'_> {
         self.session(Incarnation { broker_id: *leader, broker_epoch: *broker_epoch })?;
         let slot = self.slot(topic, *partition_id)?;
         self.check_epochs(slot, change)?;
-        let row = self.state.partitions.row(slot);
+        let row = self.partitions().row(slot);
         let mut next = row.lists().to_replicas();
         let isr = self.new_isr(&next, change)?;
         isr.iter().try_for_each(|id| self.check_directory(row, *id))?;
@@ -201,7 +201,7 @@ impl Decider<'_> {
     /// Compares the epochs in the request with the partition's epochs. The checks run in the same
     /// order as in KRaft.
     fn check_epochs(&self, slot: Slot, change: &AlterPartition) -> Result<(), Rejection> {
-        let row = self.state.partitions.row(slot);
+        let row = self.partitions().row(slot);
         let (leader_epoch, epoch) = (row.leader_epoch(), row.partition_epoch());
         let (code, message) = if change.leader_epoch > leader_epoch {
             let message = format!(
@@ -267,7 +267,7 @@ impl Decider<'_> {
     /// A directory can fail after its replica has caught up, and before the leader's report arrives.
     /// KRaft accepts that report. A move then ends, and brokers delete the last good copies.
     fn check_directory(&self, row: &Row, id: BrokerId) -> Result<(), Rejection> {
-        if !self.state.rules.has(Rule::LostDirectories)
+        if !self.state.rules().has(Rule::LostDirectories)
             || row.lists().isr.contains(&id)
             || self.state.is_online(row, id)
         {
@@ -280,7 +280,7 @@ impl Decider<'_> {
 
     /// The id of a broker that may enter an ISR.
     fn eligible(&self, member: &IsrMember) -> Result<BrokerId, Rejection> {
-        let registered = self.state.brokers.get(&member.broker).map(|broker| &broker.fields);
+        let registered = self.brokers().get(&member.broker).map(|broker| &broker.fields);
         let reason = match registered {
             None => "is not registered",
             Some(broker) if broker.is_closed() => "is closed",
@@ -323,7 +323,7 @@ impl Decider<'_> {
 
     /// The record of a partition after an election.
     fn elected(&self, slot: Slot, election: Election) -> Result<Entry, Rejection> {
-        let row = self.state.partitions.row(slot);
+        let row = self.partitions().row(slot);
         let mut next = row.lists().to_replicas();
         let preferred = next.all.first().copied();
         if !row.needs(election) {
@@ -351,7 +351,7 @@ impl Decider<'_> {
 
     /// The broker, if it is not closed.
     pub(super) fn live_broker(&self, broker: &BrokerRef) -> Result<&BrokerEntry, Rejection> {
-        let entry = self.state.brokers.get(broker).ok_or_else(|| {
+        let entry = self.brokers().get(broker).ok_or_else(|| {
             Rejection::new(RejectionCode::UnknownBroker, format!("there is no broker {broker}"))
         })?;
         if entry.fields.is_closed() {

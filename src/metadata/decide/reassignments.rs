@@ -44,12 +44,12 @@ impl Decider<'_> {
         change: &ReassignPartition,
     ) -> Result<Decision, Rejection> {
         let slot = self.slot(&change.topic, change.partition_id)?;
-        let row = self.state.partitions.row(slot);
+        let row = self.partitions().row(slot);
         self.check_leader_hears(row, RejectionCode::InvalidAssignment)?;
         let lists = row.lists();
-        let origin = self.state.partitions.origins().of(slot, &lists);
+        let origin = self.partitions().origins().of(slot, &lists);
         let mut next = lists.to_replicas();
-        let topic = &self.state.topics[row.topic()].fields.name;
+        let topic = &self.topics()[row.topic()].fields.name;
 
         match &change.replicas {
             Some(target) => {
@@ -63,9 +63,9 @@ impl Decider<'_> {
                 self.check_undisputed(slot, lists.all, &origin)?;
                 let heir = self
                     .fullest(row, origin.iter().copied())
-                    .filter(|_| self.state.allows_unclean_leaders(topic));
+                    .filter(|_| self.state.configs_in_force().allows_unclean_leaders(topic));
                 // KRaft would keep a replica of an earlier target, and so lose no message.
-                let is_avoidable = self.state.rules.has(Rule::EarlierTargets)
+                let is_avoidable = self.state.rules().has(Rule::EarlierTargets)
                     && lists.isr.iter().any(|id| !lists.adding.contains(id));
                 cancel(&mut next, origin, heir.filter(|_| !is_avoidable))?;
                 if self.has_only_lost_heirs(row, &next) {
@@ -92,11 +92,11 @@ impl Decider<'_> {
         origin: &[BrokerId],
     ) -> Result<(), Rejection> {
         let is_disputed = |id: BrokerId| {
-            self.state.partitions.marks.of(slot, id).claim == Some(LeadClaim::Disputed)
+            self.partitions().marks.of(slot, id).claim == Some(LeadClaim::Disputed)
                 || self.state.has_diverged(id)
         };
         let dropped = all.iter().find(|id| !origin.contains(id) && is_disputed(**id));
-        dropped.filter(|_| self.state.rules.has(Rule::CheckedSwitches)).map_or(Ok(()), |id| {
+        dropped.filter(|_| self.state.rules().has(Rule::CheckedSwitches)).map_or(Ok(()), |id| {
             let message = format!(
                 "broker {id} would lose its replica, which may have the newest log since the \
                  rescue; see `yakt health`"
@@ -118,7 +118,7 @@ impl Decider<'_> {
     /// replica may then be the best copy, even an outdated one.
     fn has_only_lost_heirs(&self, row: &Row, next: &Replicas) -> bool {
         let heirs = if next.isr.is_empty() { &next.elr } else { &next.isr };
-        self.state.rules.has(Rule::LostDirectories)
+        self.state.rules().has(Rule::LostDirectories)
             && !heirs.iter().any(|id| next.all.contains(id) && self.state.is_online(row, *id))
     }
 
@@ -129,7 +129,7 @@ impl Decider<'_> {
     ) -> Result<Decision, Rejection> {
         let decision = self.reassign_partition(change)?;
         let slot = self.slot(&change.topic, change.partition_id)?;
-        let lists = self.state.partitions.row(slot).lists();
+        let lists = self.partitions().row(slot).lists();
         let before = lists.all.len() - lists.removing.len();
         match change.replicas.as_ref().map(Vec::len) {
             Some(after) if after != before => {

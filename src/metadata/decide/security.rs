@@ -61,7 +61,7 @@ impl Decider<'_> {
             return Err(Rejection::new(RejectionCode::UnknownCredential, message));
         }
         let is_unused = |kind| kafka.security.scram.keys().all(|(_, used)| *used != kind);
-        let is_delicate = self.state.rules.has(Rule::SeparatedUsers)
+        let is_delicate = self.state.rules().has(Rule::SeparatedUsers)
             && due.clone().any(|(kind, keys)| keys.is_none() || is_unused(*kind));
         let decision =
             secure(due.map(|(kind, keys)| SecurityRecord::Scram(user.into(), *kind, keys.clone())));

@@ -18,12 +18,12 @@ impl Decider<'_> {
     ) -> Result<Decision, Rejection> {
         let broker = &self.live_broker(&change.broker)?.fields;
         let producer_id = match change.producer_id {
-            Some(id) if self.state.producers.is_issued(id) => {
+            Some(id) if self.state.producer_table().is_issued(id) => {
                 let message = format!("producerId: {id} was already issued");
                 return Err(Rejection::new(RejectionCode::DuplicateProducer, message));
             }
             Some(id) => id,
-            None => self.state.producers.next_id().ok_or_else(exhausted)?,
+            None => self.state.producer_table().next_id().ok_or_else(exhausted)?,
         };
         let fields =
             ProducerIdsRecord { broker: broker.uuid, broker_epoch: broker.epoch, producer_id };
@@ -37,8 +37,8 @@ impl Decider<'_> {
         let broker = &self.session(change.broker)?.fields;
         let (first, next) = self
             .state
-            .producers
-            .next_block(self.state.rules.has(Rule::NearestBlock))
+            .producer_table()
+            .next_block(self.state.rules().has(Rule::NearestBlock))
             .ok_or_else(exhausted)?;
         let fields = ProducerIdBlockRecord {
             broker: broker.uuid,

@@ -10,7 +10,10 @@ use super::Decider;
 use super::placement::Placement;
 use crate::limits::REPLICAS_MAX;
 use crate::record::Controllers;
-use crate::state::{Divergence, Entry, Jobs, Note, Row, Slot, Slots, State, Tail, TopicNumber};
+use crate::state::{
+    Divergence, Entry, EventDrafter, FullIsrTracker, Jobs, Note, PhaseSwitch, ReplicaMarks, Row,
+    Slot, Slots, State, Tail, TopicNumber,
+};
 use crate::{BrokerId, LogEnd, PartitionId, SecurityRecord, Switch, Uuid};
 
 /// Examining this many partitions takes about as long as changing one.
@@ -108,13 +111,13 @@ impl RowChange {
             Self::LeaveOffline(broker) => decider.partition_without_offline(slot, broker),
             Self::Restart { broker, is_unclean, has_other_disks } => {
                 // A replica in a known directory is only offline, because its disk may return.
-                let row = decider.state.partitions.row(slot);
+                let row = decider.partitions().row(slot);
                 let is_emptied = has_other_disks && !decider.state.knows_directory(row, broker);
                 (is_unclean || is_emptied)
                     .then(|| decider.partition_distrusting(slot, broker, is_emptied))?
             }
             Self::LeaveAsFollower(broker) => {
-                decider.state.partitions.row(slot).lists().leader.filter(|id| *id != broker)?;
+                decider.partitions().row(slot).lists().leader.filter(|id| *id != broker)?;
                 // Within one leader epoch, a leader waits 30 s for a follower that was just in sync.
                 Some(decider.partition_without(slot, broker)?.with_epochs_raised(decider.now, 1))
             }
@@ -144,17 +147,18 @@ impl ReplicaChange {
     ) -> bool {
         while *left > 0 && rest.len() > 0 {
             *left -= 1;
+            let partitions = state.partition_table();
             let is_own = |slot: &Slot| {
-                state.partitions.get(*slot).is_some_and(|row| row.lists().all.contains(&broker))
+                partitions.get(*slot).is_some_and(|row| row.lists().all.contains(&broker))
             };
             let Some(slot) = rest.by_ref().take(EXAMINED_PER_CHANGE).find(is_own) else { continue };
-            let row = state.partitions.row(slot);
+            let row = partitions.row(slot);
             match self {
                 Self::Displace { is_unclean } if !state.knows_directory(row, broker) => {
-                    state.mark_displaced(slot, broker, is_unclean);
+                    ReplicaMarks(state).mark_displaced(slot, broker, is_unclean);
                 }
                 Self::Dispute if state.is_online(row, broker) || state.is_returning(broker) => {
-                    if let Some(row) = state.dispute(now, slot, &[broker]) {
+                    if let Some(row) = ReplicaMarks(state).dispute(now, slot, &[broker]) {
                         state.replay_row(row);
                     }
                 }
@@ -167,7 +171,7 @@ impl ReplicaChange {
 
 impl Step {
     pub(super) fn replicas(state: &State, broker: BrokerId, change: ReplicaChange) -> Self {
-        Self::Replicas { broker, change, rest: state.partitions.all_slots() }
+        Self::Replicas { broker, change, rest: state.partition_table().all_slots() }
     }
 
     pub(super) fn rows(change: RowChange, slots: impl IntoIterator<Item = Slot>) -> Self {
@@ -186,7 +190,7 @@ impl Step {
                 let broker = *broker;
                 // Takes one slot more than the budget. If it exists, the next part begins there.
                 let slots: Vec<_> =
-                    state.partitions.in_sync(broker, *from).take(*left + 1).collect();
+                    state.partition_table().in_sync(broker, *from).take(*left + 1).collect();
                 *from = slots.last().copied().unwrap_or(*from);
                 replay_some(&mut slots.into_iter(), state, now, left, |decider, slot| {
                     decider.partition_without(slot, broker)
@@ -216,9 +220,9 @@ impl Step {
             Self::Replicas { broker, change, rest } => {
                 change.apply_some(*broker, rest, state, now, left)
             }
-            Self::Crash { broker, from } => note_crash(state, *broker, from, left),
+            Self::Crash { broker, from } => FullIsrTracker(state).note_crash(*broker, from, left),
             Self::Compared(slot, logs) => {
-                state.note_logs_in_history(*slot, logs);
+                EventDrafter(state).note_logs(*slot, logs);
                 true
             }
             Self::Diverge(broker, divergence) => {
@@ -234,21 +238,19 @@ impl Step {
                 true
             }
             Self::Jobs(jobs) => {
-                state.jobs = Arc::clone(jobs);
+                state.set_jobs(Arc::clone(jobs));
                 true
             }
             Self::Switch(step, tail) => {
-                state.switch(now, step, tail.take());
+                PhaseSwitch(state).take_step(now, step, tail.take());
                 true
             }
             Self::Controllers(all) => {
-                if let Some(kafka) = &mut state.kafka {
-                    kafka.controllers = Arc::clone(all);
-                }
+                state.set_controllers(all);
                 true
             }
             Self::Mend(rest) => mend_some(
-                rest.get_or_insert_with(|| state.partitions.all_slots()),
+                rest.get_or_insert_with(|| state.partition_table().all_slots()),
                 state,
                 now,
                 left,
@@ -259,7 +261,7 @@ impl Step {
             }
             Self::Create { topic, next, placement, cost } => {
                 // The topic may be new, so its number is unknown until the earlier steps have run.
-                let Some(topic) = state.topics.number(topic) else {
+                let Some(topic) = state.topic_table().number(topic) else {
                     panic!("there is no topic {topic}")
                 };
                 let mut count = left.div_ceil(*cost);
@@ -272,28 +274,18 @@ impl Step {
                 is_done
             }
             Self::Clear(topic) => {
-                let removed = state.partitions.remove_some(*topic, *left);
-                state.work += removed as u64;
-                *left -= removed;
+                *left -= state.remove_partitions(*topic, *left);
                 *left > 0
             }
         }
     }
 }
 
-fn note_crash(state: &mut State, broker: BrokerId, from: &mut Slot, left: &mut usize) -> bool {
-    let is_done = state.partitions.full_isrs.note_crash(broker, from, left);
-    if is_done && state.keeps_findings() {
-        state.partitions.marks.note_crash(broker);
-    }
-    is_done
-}
-
 fn assign(state: &mut State, now: Timestamp, slot: Slot, broker: BrokerId, directory: Uuid) {
-    let was_online = state.is_online(state.partitions.row(slot), broker);
+    let was_online = state.is_online(state.partition_table().row(slot), broker);
     state.assign_directory(slot, broker, directory);
-    if !was_online && state.is_online(state.partitions.row(slot), broker) {
-        state.mark_displaced(slot, broker, false);
+    if !was_online && state.is_online(state.partition_table().row(slot), broker) {
+        ReplicaMarks(state).mark_displaced(slot, broker, false);
     }
     state.replay_row(Decider { state, now }.partition_assigned(slot, broker, was_online));
 }
@@ -305,7 +297,7 @@ fn mend_some(rest: &mut Slots, state: &mut State, now: Timestamp, left: &mut usi
     }
     for slot in rest.by_ref().take(*left) {
         *left -= 1;
-        state.doubt_full_isr(slot);
+        FullIsrTracker(state).doubt(slot);
         // One change of the lists, one for each replica that leaves, and one election.
         for _ in 0..REPLICAS_MAX + 2 {
             let Some(row) = (Decider { state, now }).mended(slot) else { break };

@@ -23,19 +23,19 @@ impl Decider<'_> {
     /// is exempt, because that command predates the rule.
     pub(super) fn create_topic(&self, change: &CreateTopic) -> Result<Decision, Rejection> {
         let CreateTopic { uuid, name, layout, configs } = change;
-        if let Some(topic) = self.state.topics.named(name.as_str()) {
+        if let Some(topic) = self.topics().named(name.as_str()) {
             let message =
                 format!("topic {name} already exists, with the UUID {}", topic.fields.uuid);
             return Err(Rejection::new(RejectionCode::DuplicateTopic, message));
         }
-        if self.state.topics.number(uuid).is_some() {
+        if self.topics().number(uuid).is_some() {
             let message = format!("the UUID {uuid} is already in use; send the request again");
             return Err(Rejection::new(RejectionCode::DuplicateUuid, message));
         }
         let fields = TopicRecord { uuid: *uuid, name: name.clone() };
         let mut decision = Decision::record(Stamped { timestamp: self.now, fields });
         if (layout.is_some() || !configs.is_empty())
-            && let Some(other) = self.state.topics.colliding(name)
+            && let Some(other) = self.topics().colliding(name)
         {
             let message =
                 format!("{name} differs from the topic {} only in '.' and '_'", other.fields.name);
@@ -57,7 +57,7 @@ impl Decider<'_> {
             let placement = self.placement(layout)?;
             let (next, cost) = (PartitionId::MIN, placement.cost());
             let mut placement = placement.peekable();
-            if self.state.kafka.is_none() || !is_internal(name) {
+            if self.state.kafka().is_none() || !is_internal(name) {
                 let factor = placement.peek().map_or(0, Vec::len);
                 self.state.guard_rails().check_growth(name, placement.len(), factor)?;
             }
@@ -70,12 +70,11 @@ impl Decider<'_> {
         match layout {
             Layout::Assignments(assignments) => self.assigned(assignments, None),
             Layout::Counts { partitions, replication_factor, seed } => {
+                let configs = self.state.configs_in_force();
                 let partitions =
-                    partitions.unwrap_or_else(|| self.state.default_count("num.partitions"));
-                let replicas = replication_factor.map_or_else(
-                    || self.state.default_count("default.replication.factor") as usize,
-                    usize::from,
-                );
+                    partitions.unwrap_or_else(|| configs.default_count("num.partitions"));
+                let replicas =
+                    replication_factor.map_or_else(|| configs.default_replicas(), usize::from);
                 self.chosen(partitions as usize, replicas, &[], *seed)
             }
         }
@@ -92,7 +91,7 @@ impl Decider<'_> {
         let count = count.or_else(|| assignments.first().map(Vec::len));
         let assigned = |brokers: &Vec<BrokerRef>| {
             let ids = self.assignment(brokers, count, &[])?;
-            if !ids.iter().any(|id| self.state.brokers.is_active(*id)) {
+            if !ids.iter().any(|id| self.brokers().is_active(*id)) {
                 let message = "every assigned broker of a partition is fenced or shutting down";
                 return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
             }
@@ -119,10 +118,10 @@ impl Decider<'_> {
             "no broker is active".to_owned()
         } else if replicas == 0 || replicas > max {
             format!("the replication factor must be 1 to {max}, not {replicas}")
-        } else if self.state.rules.has(Rule::SpreadPlacement) {
+        } else if self.state.rules().has(Rule::SpreadPlacement) {
             // A partition counts at the target of its reassignment, which is first in its list.
             let existing = present.iter().map(|(_, slot)| {
-                let lists = self.state.partitions.row(*slot).lists();
+                let lists = self.partitions().row(*slot).lists();
                 let staying = lists.all.len() - lists.removing.len();
                 lists.all.get(..staying.max(1)).unwrap_or_default()
             });
@@ -158,13 +157,13 @@ impl Decider<'_> {
         change: &CreatePartitions,
     ) -> Result<Decision, Rejection> {
         let CreatePartitions { topic, count, assignments, seed } = change;
-        let Some(number) = self.state.topics.number(topic) else {
+        let Some(number) = self.topics().number(topic) else {
             return Err(unknown_topic(topic));
         };
-        let present: Vec<_> = self.state.partitions.of_topic(number, PartitionId::MIN).collect();
+        let present: Vec<_> = self.partitions().of_topic(number, PartitionId::MIN).collect();
         let next = present.last().map_or(PartitionId::MIN, |(last, _)| next_id(*last));
         let more = (*count as usize).saturating_sub(present.len());
-        let is_plain = self.state.rules.has(Rule::PlainCounts);
+        let is_plain = self.state.rules().has(Rule::PlainCounts);
         if more == 0 && is_plain {
             let message = format!(
                 "the new partition count must exceed the present {}, but is {count}",
@@ -182,7 +181,7 @@ impl Decider<'_> {
         }
         // Replicas that a reassignment will remove do not count.
         let replicas = present.first().map(|(_, slot)| {
-            let lists = self.state.partitions.row(*slot).lists();
+            let lists = self.partitions().row(*slot).lists();
             lists.all.len() - lists.removing.len()
         });
         let replicas = replicas.filter(|count| *count > 0);
@@ -198,13 +197,13 @@ impl Decider<'_> {
             }
             Some(assignments) => self.assigned(assignments, replicas)?,
             None => {
-                let default = || self.state.default_count("default.replication.factor") as usize;
+                let default = || self.state.configs_in_force().default_replicas();
                 self.chosen(more, replicas.unwrap_or_else(default), &present, *seed)?
             }
         };
         let (cost, mut placement) = (placement.cost(), placement.peekable());
         let first = self.new_partition(number, next, placement.peek().cloned().unwrap_or_default());
-        let name = &self.state.topics[number].fields.name;
+        let name = &self.topics()[number].fields.name;
         self.state.guard_rails().check_growth(name, *count as usize, first.lists().all.len())?;
         let answer = Some(self.state.partition_entry(first));
         let steps = [Step::Create { topic: *topic, next, placement, cost }].into();
@@ -213,26 +212,28 @@ impl Decider<'_> {
 
     pub(super) fn delete_topic(&self, change: &DeleteTopic) -> Result<Decision, Rejection> {
         let uuid = change.topic;
-        let Some(number) = self.state.topics.number(&uuid) else {
+        let Some(number) = self.topics().number(&uuid) else {
             return Err(unknown_topic(&uuid));
         };
-        if self.state.rules.has(Rule::KafkaConfigs) && !self.state.deletes_topics() {
+        if self.state.rules().has(Rule::KafkaConfigs)
+            && !self.state.configs_in_force().deletes_topics()
+        {
             let message = "topics cannot be deleted while the config delete.topic.enable is false; \
                            set it to true for all brokers";
             return Err(Rejection::new(RejectionCode::TopicDeletionDisabled, message));
         }
         self.check_no_witness(RejectionCode::PolicyViolation, "deletions")?;
-        self.state.guard_rails().check_deletion(&self.state.topics[number].fields.name)?;
-        let partitions = self.state.partitions.of_topic(number, PartitionId::MIN);
+        self.state.guard_rails().check_deletion(&self.topics()[number].fields.name)?;
+        let partitions = self.partitions().of_topic(number, PartitionId::MIN);
         let fields = RemoveTopicRecord {
             uuid,
-            name: self.state.topics[number].fields.name.clone(),
+            name: self.topics()[number].fields.name.clone(),
             partitions: RemoveTopicRecord::ranges(partitions.map(|(id, _)| id)),
         };
         // A broker that reads a topic's creation and removal together keeps its configs, and gives
         // them to the next topic of that name.
         let resource = ConfigResource::Topic(fields.name.clone());
-        let configs = self.state.configs.of(&resource).filter(|_| self.state.guards_configs());
+        let configs = self.state.configs_of(&resource).filter(|_| self.state.guards_configs());
         let removal = Record::from(Stamped { timestamp: self.now, fields });
         let records = configs.map(|(name, _)| self.reset(&resource, name)).chain([removal.clone()]);
         let mut decision = Decision::records(records).answering(removal);

@@ -18,4 +18,4 @@
 pub(super) mod format_1;
 pub(super) mod rules;
 pub(super) mod striped;
-mod upgrade;
+pub(super) mod upgrade;

@@ -53,6 +53,16 @@ pub struct ScramKeys {
     pub server_key: Secret<Vec<u8>>,
 }
 
+impl ScramKeys {
+    /// Fills the secrets with zeros. Keeps the lengths, which the rules check.
+    pub(crate) fn blank(&mut self) {
+        self.salt.fill(0);
+        for key in [&mut self.stored_key, &mut self.server_key] {
+            *key = Secret::new(vec![0; key.expose().len()]);
+        }
+    }
+}
+
 impl ScramMechanism {
     /// Both mechanisms. The first has the number 1 in Kafka's protocol.
     pub const ALL: [Self; 2] = [Self::Sha256, Self::Sha512];

@@ -48,58 +48,56 @@ fn covers(rule: &Acl, operation: i8) -> bool {
     rule.operation == acl::ALL || rule.operation == operation || (rule.allows && implies)
 }
 
-impl State {
-    /// Checks a new ACL.
-    pub fn check_acl(&self, rule: &Acl) -> Result<(), AclFault> {
-        let Acl { resource_type, name, principal, host, operation, .. } = rule;
-        let fault = match *resource_type {
-            kind if !(acl::TOPIC..=acl::LAST_RESOURCE_TYPE).contains(&kind) => {
-                "an illegal resource type"
-            }
-            _ if !(acl::ALL..=acl::LAST_OPERATION).contains(operation) => "an illegal operation",
-            _ if name.is_empty() => "an empty resource name",
-            acl::CLUSTER if name != acl::CLUSTER_NAME => "a cluster other than kafka-cluster",
-            _ if !principal.contains(':') => "a principal without a type, such as User:",
-            _ if host.is_empty() => "an empty host",
-            _ if host.contains('/') && !self.has_level(level::ACL_RANGES) => {
-                return Err(AclFault::TooNew);
-            }
-            _ if host.contains('/') && range(host).is_none() => {
-                "a host that is no range, such as 10.0.0.0/8"
-            }
-            _ => return Ok(()),
-        };
-        Err(AclFault::Malformed(fault))
-    }
+/// Checks a new ACL.
+pub fn check_acl(state: &State, rule: &Acl) -> Result<(), AclFault> {
+    let Acl { resource_type, name, principal, host, operation, .. } = rule;
+    let fault = match *resource_type {
+        kind if !(acl::TOPIC..=acl::LAST_RESOURCE_TYPE).contains(&kind) => {
+            "an illegal resource type"
+        }
+        _ if !(acl::ALL..=acl::LAST_OPERATION).contains(operation) => "an illegal operation",
+        _ if name.is_empty() => "an empty resource name",
+        acl::CLUSTER if name != acl::CLUSTER_NAME => "a cluster other than kafka-cluster",
+        _ if !principal.contains(':') => "a principal without a type, such as User:",
+        _ if host.is_empty() => "an empty host",
+        _ if host.contains('/') && !state.has_level(level::ACL_RANGES) => {
+            return Err(AclFault::TooNew);
+        }
+        _ if host.contains('/') && range(host).is_none() => {
+            "a host that is no range, such as 10.0.0.0/8"
+        }
+        _ => return Ok(()),
+    };
+    Err(AclFault::Malformed(fault))
+}
 
-    /// Whether the ACLs allow `operation` on a resource. A denial wins. `None` if the resource has
-    /// no ACL.
-    ///
-    /// An earlier release stored ranges at any level. Such a denial counts, as it does at brokers of
-    /// Kafka 4.4.
-    pub fn acls_allow(
-        &self,
-        principal: &str,
-        host: &str,
-        operation: i8,
-        (kind, name): (i8, &str),
-    ) -> Option<bool> {
-        let Some(kafka) = self.kafka() else { return Some(false) };
-        let named =
-            |name: &str| kafka.security.acls_named(kind, name).into_iter().flat_map(|it| it.keys());
-        let starts = name.char_indices().map(|(at, c)| &name[..at + c.len_utf8()]);
-        let rules = starts.flat_map(named).filter(|rule| rule.is_prefix || rule.name == name);
-        let mut rules = rules.chain(named("*").filter(|rule| !rule.is_prefix)).peekable();
-        rules.peek()?;
-        let has_ranges = self.has_level(level::ACL_RANGES);
-        let applies = |rule: &&Acl| {
-            let is_in_range = || (has_ranges || !rule.allows) && is_in_range(host, &rule.host);
-            (rule.principal == principal || rule.principal == "User:*")
-                && (rule.host == host || rule.host == "*" || is_in_range())
-                && covers(rule, operation)
-        };
-        Some(rules.filter(applies).map(|rule| rule.allows).min() == Some(true))
-    }
+/// Whether the ACLs allow `operation` on a resource. A denial wins. `None` if the resource has
+/// no ACL.
+///
+/// An earlier release stored ranges at any level. Such a denial counts, as it does at brokers of
+/// Kafka 4.4.
+pub fn acls_allow(
+    state: &State,
+    principal: &str,
+    host: &str,
+    operation: i8,
+    (kind, name): (i8, &str),
+) -> Option<bool> {
+    let Some(kafka) = state.kafka() else { return Some(false) };
+    let named =
+        |name: &str| kafka.security.acls_named(kind, name).into_iter().flat_map(|it| it.keys());
+    let starts = name.char_indices().map(|(at, c)| &name[..at + c.len_utf8()]);
+    let rules = starts.flat_map(named).filter(|rule| rule.is_prefix || rule.name == name);
+    let mut rules = rules.chain(named("*").filter(|rule| !rule.is_prefix)).peekable();
+    rules.peek()?;
+    let has_ranges = state.has_level(level::ACL_RANGES);
+    let applies = |rule: &&Acl| {
+        let is_in_range = || (has_ranges || !rule.allows) && is_in_range(host, &rule.host);
+        (rule.principal == principal || rule.principal == "User:*")
+            && (rule.host == host || rule.host == "*" || is_in_range())
+            && covers(rule, operation)
+    };
+    Some(rules.filter(applies).map(|rule| rule.allows).min() == Some(true))
 }
 
 #[cfg(test)]

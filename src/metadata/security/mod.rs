@@ -4,4 +4,4 @@ pub mod acl;
 mod authorization;
 pub mod clients;
 
-pub use self::authorization::AclFault;
+pub use self::authorization::{AclFault, acls_allow, check_acl};

@@ -145,6 +145,11 @@ impl Brokers {
         self.latest.get(&id).is_some_and(|broker| broker.fields.is_active())
     }
 
+    /// Whether `id` is registered.
+    pub(crate) fn is_live(&self, id: BrokerId) -> bool {
+        self.latest(id).is_some_and(|broker| !broker.fields.is_closed())
+    }
+
     /// The live broker that has this log directory.
     pub(crate) fn owner_of_dir(&self, dir: &Uuid) -> Option<BrokerId> {
         self.index.log_dirs.get(dir).copied()

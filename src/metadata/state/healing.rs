@@ -89,6 +89,37 @@ impl Healing {
             &(&self.maintenance - &change.end_maintenance) | &change.begin_maintenance;
         self.cancelled.retain(|_| !change.forgets_cancels);
     }
+
+    /// The reason why healing with these settings must begin no move now. Costs O(brokers).
+    ///
+    /// Several brokers that are down together most likely share a cause, such as a switch, and will
+    /// return with their data. Copies of all their replicas would only overload the others.
+    pub fn reason_to_hold(&self, state: &State) -> Option<String> {
+        let brokers = || state.brokers().map(|it| &it.fields);
+        let down = || brokers().filter(|it| !it.is_active()).map(|it| it.broker_id);
+        let is_unsettled = |id| state.is_awaited(id) || state.has_diverged(id);
+        let unsettled = || brokers().map(|it| it.broker_id).filter(|id| is_unsettled(*id));
+        let down_max =
+            self.max_down.map_or((brokers().count().saturating_sub(1) / 4).max(1), usize::from);
+        Some(if state.check_arrivals().is_err() {
+            "Kafka's controllers have the cluster, or a switch is under way".to_owned()
+        } else if self.is_suspended {
+            "the cluster was restored or recovered; check it, and run `yakt heal on`".to_owned()
+        } else if unsettled().next().is_some() {
+            let awaited = named("broker", unsettled());
+            format!("the cluster has waited for {awaited} since a restore or an import")
+        } else if state.disputes().0 > 0 {
+            "partitions wait for a comparison of their logs since an import".to_owned()
+        } else if down().count() > down_max {
+            format!(
+                "{} are down, and --max-down allows {down_max}; start them, or remove those that \
+                 are gone",
+                named("broker", down())
+            )
+        } else {
+            return None;
+        })
+    }
 }
 
 impl Jobs {
@@ -101,42 +132,5 @@ impl Jobs {
         } else {
             self.healing.cancelled.contains(&harm).then_some(Restraint::Cancelled)
         }
-    }
-}
-
-impl State {
-    pub fn healing(&self) -> &Healing {
-        &self.jobs.healing
-    }
-
-    /// The reason why healing with these `settings` must begin no move now. Costs O(brokers).
-    ///
-    /// Several brokers that are down together most likely share a cause, such as a switch, and will
-    /// return with their data. Copies of all their replicas would only overload the others.
-    pub fn healing_hold(&self, settings: &Healing) -> Option<String> {
-        let brokers = || self.brokers().map(|it| &it.fields);
-        let down = || brokers().filter(|it| !it.is_active()).map(|it| it.broker_id);
-        let is_unsettled = |id| self.is_awaited(id) || self.has_diverged(id);
-        let unsettled = || brokers().map(|it| it.broker_id).filter(|id| is_unsettled(*id));
-        let down_max =
-            settings.max_down.map_or((brokers().count().saturating_sub(1) / 4).max(1), usize::from);
-        Some(if self.check_arrivals().is_err() {
-            "Kafka's controllers have the cluster, or a switch is under way".to_owned()
-        } else if settings.is_suspended {
-            "the cluster was restored or recovered; check it, and run `yakt heal on`".to_owned()
-        } else if unsettled().next().is_some() {
-            let awaited = named("broker", unsettled());
-            format!("the cluster has waited for {awaited} since a restore or an import")
-        } else if self.disputes().0 > 0 {
-            "partitions wait for a comparison of their logs since an import".to_owned()
-        } else if down().count() > down_max {
-            format!(
-                "{} are down, and --max-down allows {down_max}; start them, or remove those that \
-                 are gone",
-                named("broker", down())
-            )
-        } else {
-            return None;
-        })
     }
 }

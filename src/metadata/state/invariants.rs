@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use yakt_base::machine::Timestamp;
 
-use super::State;
 use super::partitions::{Lists, Row};
+use super::{Phase, State};
 use crate::limits::REPLICAS_MAX;
 use crate::migrate::rules::Rule;
 use crate::{BrokerId, BrokerRef, BrokerStatus, ConfigResource, RegisterBrokerRecord, Uuid};
@@ -27,26 +27,26 @@ macro_rules! ensure {
     };
 }
 
-impl State {
-    /// Checks every invariant of this state.
-    ///
-    /// # Errors
-    ///
-    /// A description of the first broken invariant.
+/// The checks of one state.
+pub(crate) struct InvariantCheck<'a>(pub(crate) &'a State);
+
+impl InvariantCheck<'_> {
+    /// Checks every invariant. The error describes the first broken one.
     pub(crate) fn check(&self, now: Timestamp) -> Check {
+        let state = self.0;
         self.check_last_change(now)?;
         self.check_contents()?;
-        let last = self.last_change;
-        ensure!(self.brokers.is_indexed(last), "the index of the brokers does not match them");
-        ensure!(self.topics.is_indexed(last), "the index of the topics does not match them");
+        let last = state.last_change;
+        ensure!(state.brokers.is_indexed(last), "the index of the brokers does not match them");
+        ensure!(state.topics.is_indexed(last), "the index of the topics does not match them");
         ensure!(
-            self.partitions.is_indexed(last),
+            state.partitions.is_indexed(last),
             "the index of the partitions does not match them"
         );
-        ensure!(self.producers.is_indexed(last), "the index of the producers does not match them");
-        ensure!(self.configs.is_indexed(last), "the index of the configs does not match them");
+        ensure!(state.producers.is_indexed(last), "the index of the producers does not match them");
+        ensure!(state.configs.is_indexed(last), "the index of the configs does not match them");
         ensure!(
-            self.partitions.shortfalls == self.counted_shortfalls(),
+            state.partitions.shortfalls == state.min_isr().counted_shortfalls(),
             "the index of the short partitions does not match them"
         );
         Ok(())
@@ -56,22 +56,23 @@ impl State {
     /// fail an assertion.
     pub(super) fn check_last_change(&self, now: Timestamp) -> Check {
         ensure!(
-            self.last_change <= now,
+            self.0.last_change <= now,
             "the last change was at {}, but cluster time is {now}",
-            self.last_change
+            self.0.last_change
         );
         Ok(())
     }
 
     /// Checks everything except the indexes.
     pub(super) fn check_contents(&self) -> Check {
+        let state = self.0;
         self.check_brokers()?;
         self.check_broker_changes()?;
         self.check_topics()?;
         self.check_settings()?;
         let brokers: Vec<_> =
-            self.brokers.by_id().iter().map(|(id, it)| (*id, it.fields.is_active())).collect();
-        for (_, row) in self.partitions.iter() {
+            state.brokers.by_id().iter().map(|(id, it)| (*id, it.fields.is_active())).collect();
+        for (_, row) in state.partitions.iter() {
             let checked = self.check_partition(row).and_then(|()| {
                 if self.follows_own_rules() {
                     check_lists(&row.lists(), &brokers)
@@ -84,17 +85,18 @@ impl State {
             })?;
         }
         self.check_origins()?;
-        let members = self.partitions.full_isrs.iter().map(|((id, slot), _)| (slot, id));
-        for (slot, id) in self.partitions.marks.iter().map(|it| it.0).chain(members) {
-            let exists = self.partitions.get(slot).is_some_and(|row| row.lists().all.contains(&id));
+        let members = state.partitions.full_isrs.iter().map(|((id, slot), _)| (slot, id));
+        for (slot, id) in state.partitions.marks.iter().map(|it| it.0).chain(members) {
+            let exists =
+                state.partitions.get(slot).is_some_and(|row| row.lists().all.contains(&id));
             ensure!(exists, "{slot:?} has a mark for broker {id}, but no such replica");
         }
         self.check_kafka()
     }
 
     fn check_origins(&self) -> Check {
-        for (slot, origin) in self.partitions.origins().written() {
-            let lists = self.partitions.get(slot).map(Row::lists);
+        for (slot, origin) in self.0.partitions.origins().written() {
+            let lists = self.0.partitions.get(slot).map(Row::lists);
             let Some(lists) = lists.filter(Lists::is_reassigned) else {
                 return Err(format!("{slot:?} has an origin, but no reassignment"));
             };
@@ -109,7 +111,7 @@ impl State {
     }
 
     fn check_stamp(&self, object: &str, stamp: Timestamp) -> Check {
-        let last = self.last_change;
+        let last = self.0.last_change;
         ensure!(stamp <= last, "{object} has the stamp {stamp}, after the last change at {last}");
         ensure!(stamp > Timestamp::ZERO, "{object} has the stamp 0");
         Ok(())
@@ -118,34 +120,34 @@ impl State {
     fn check_brokers(&self) -> Check {
         let mut uuids = BTreeSet::new();
         let mut dirs = BTreeSet::new();
-        for broker in self.brokers.all() {
+        for broker in self.0.brokers.all() {
             let RegisterBrokerRecord { uuid, broker_id, broker_status: status, .. } = broker.fields;
             self.check_stamp("a broker", broker.timestamp)?;
             ensure!(uuids.insert(uuid), "two brokers have the UUID {uuid}");
             ensure!(status != BrokerStatus::Init, "broker {broker_id} has the status INIT");
             let is_allowed = !broker.fields.in_controlled_shutdown
                 || status == BrokerStatus::Unfenced
-                || (status == BrokerStatus::Fenced && self.rules.has(Rule::LastingShutdown));
+                || (status == BrokerStatus::Fenced && self.0.rules.has(Rule::LastingShutdown));
             ensure!(is_allowed, "broker {broker_id} is {status} during a controlled shutdown");
             let epoch = broker.fields.broker_epoch;
             ensure!(
-                epoch < self.next_offset,
+                epoch < self.0.next_offset,
                 "broker {broker_id} has the broker epoch {epoch}, but the next record offset is {}",
-                self.next_offset
+                self.0.next_offset
             );
             let owned = &broker.fields.log_dirs;
             let is_new = broker.fields.is_closed() || owned.iter().all(|dir| dirs.insert(*dir));
             ensure!(is_new, "a log directory of broker {broker_id} is not unique");
         }
         let mut epochs = BTreeSet::new();
-        for former in self.brokers.former().values() {
+        for former in self.0.brokers.former().values() {
             let RegisterBrokerRecord { uuid, broker_id, epoch, broker_epoch, .. } = former.fields;
             ensure!(former.fields.is_closed(), "the replaced broker {uuid} is not closed");
             ensure!(
                 epochs.insert((broker_id, epoch)),
                 "two former incarnations of broker {broker_id} have the epoch {epoch}"
             );
-            let Some(latest) = self.brokers.latest(broker_id) else {
+            let Some(latest) = self.0.brokers.latest(broker_id) else {
                 return Err(format!(
                     "broker {uuid} was replaced, but the id {broker_id} has no latest incarnation"
                 ));
@@ -162,9 +164,10 @@ impl State {
     }
 
     fn check_broker_changes(&self) -> Check {
+        let state = self.0;
         let mut last = Timestamp::ZERO;
         let mut latest = BTreeMap::<Uuid, _>::new();
-        for change in self.brokers.changes() {
+        for change in state.brokers.changes() {
             self.check_stamp("a registration change", change.timestamp)?;
             ensure!(change.timestamp > last, "the stamps of registration changes do not increase");
             last = change.timestamp;
@@ -176,14 +179,14 @@ impl State {
             );
         }
         for (uuid, change) in latest {
-            let Some(broker) = self.brokers.get(&uuid.into()) else {
+            let Some(broker) = state.brokers.get(&uuid.into()) else {
                 return Err(format!("a registration change names the unknown broker {uuid}"));
             };
             let same = broker.timestamp == change.timestamp
                 && broker.fields.epoch == change.fields.epoch
                 && broker.fields.broker_status == change.fields.broker_status;
             // An inherited record comes without a record of its change.
-            let is_inherited = self.has_inherited() && broker.fields.epoch > change.fields.epoch;
+            let is_inherited = state.has_inherited() && broker.fields.epoch > change.fields.epoch;
             ensure!(
                 same || is_inherited,
                 "broker {uuid} differs from its last registration change"
@@ -193,14 +196,14 @@ impl State {
     }
 
     fn check_topics(&self) -> Check {
-        for topic in self.topics.entries().iter().flatten() {
+        for topic in self.0.topics.entries().iter().flatten() {
             self.check_stamp("a topic", topic.timestamp)?;
         }
-        ensure!(self.topics.are_distinct(), "two topics have the same UUID or name");
+        ensure!(self.0.topics.are_distinct(), "two topics have the same UUID or name");
         let mut last = Timestamp::ZERO;
-        for removed in self.topics.removed() {
+        for removed in self.0.topics.removed() {
             self.check_stamp("a deletion", removed.timestamp)?;
-            let is_inherited = self.has_inherited() && removed.timestamp == last;
+            let is_inherited = self.0.has_inherited() && removed.timestamp == last;
             ensure!(
                 removed.timestamp > last || is_inherited,
                 "the stamps of deletions do not increase"
@@ -211,18 +214,18 @@ impl State {
                 && partitions.is_sorted_by(|range, next| range.last < next.first);
             ensure!(in_order, "the partitions of a deleted topic are not sorted");
         }
-        let since = self.topics.removed_since();
+        let since = self.0.topics.removed_since();
         ensure!(
-            since <= self.last_change,
+            since <= self.0.last_change,
             "deletions are remembered since {since}, which is after the last change"
         );
         Ok(())
     }
 
     fn check_settings(&self) -> Check {
-        for (id, producer) in self.producers.by_id() {
+        for (id, producer) in self.0.producers.by_id() {
             self.check_stamp("a producer", producer.timestamp)?;
-            let broker = self.brokers.get(&BrokerRef::Uuid(producer.fields.broker));
+            let broker = self.0.brokers.get(&BrokerRef::Uuid(producer.fields.broker));
             let Some(broker) = broker else {
                 return Err(format!("the broker of producer {id} is unknown"));
             };
@@ -232,7 +235,7 @@ impl State {
                 "the broker epoch of producer {id} is later than its broker's epoch"
             );
         }
-        if let Some(block) = self.producers.block() {
+        if let Some(block) = self.0.producers.block() {
             self.check_stamp("a block of producer ids", block.timestamp)?;
             let (first, next) = (block.fields.first_producer_id, block.fields.next_producer_id);
             ensure!(
@@ -240,31 +243,68 @@ impl State {
                 "a block of producer ids begins at {first} and ends before {next}"
             );
         }
-        for config in self.configs.all() {
+        for config in self.0.configs.all() {
             self.check_stamp("a config", config.timestamp)?;
             let resource = &config.fields.resource;
             if let ConfigResource::Topic(name) = resource {
                 ensure!(
-                    self.topics.named(name.as_str()).is_some() || self.has_inherited(),
+                    self.0.topics.named(name.as_str()).is_some() || self.0.has_inherited(),
                     "{resource} has a config, but does not exist"
                 );
             }
         }
-        self.features.all().try_for_each(|f| self.check_stamp("a feature", f.timestamp))
+        self.0.features.all().try_for_each(|f| self.check_stamp("a feature", f.timestamp))
     }
 
     fn check_partition(&self, row: &Row) -> Check {
         self.check_stamp("it", row.stamp())?;
-        let Some(topic) = self.topics.get(row.topic()) else {
+        let Some(topic) = self.0.topics.get(row.topic()) else {
             return Err("its topic is unknown".to_owned());
         };
         ensure!(row.stamp() >= topic.timestamp, "it is older than its topic");
         let (epoch, leader_epoch) = (row.partition_epoch().get(), row.leader_epoch().get());
         // Under ZooKeeper, the two epochs were independent.
         ensure!(
-            leader_epoch <= epoch || self.has_inherited(),
+            leader_epoch <= epoch || self.0.has_inherited(),
             "its leader epoch {leader_epoch} exceeds its partition epoch {epoch}"
         );
+        Ok(())
+    }
+
+    /// Whether the last record is YAKt's own. Kafka spreads one change over several batches.
+    fn follows_own_rules(&self) -> bool {
+        matches!(self.0.phase(), Phase::Leading | Phase::Returning(_) | Phase::Frozen(_))
+    }
+
+    /// Checks the invariants of Kafka mode.
+    fn check_kafka(&self) -> Result<(), String> {
+        let state = self.0;
+        let Some(kafka) = &state.kafka else { return Ok(()) };
+        kafka.epochs.check(state.next_offset.get())?;
+        kafka.directories.check(&state.partitions)?;
+        if !self.follows_own_rules() {
+            return Ok(());
+        }
+        if kafka.first_offset() >= state.next_offset {
+            return Err(format!("Kafka mode has no record at {}", kafka.first_offset()));
+        }
+        if let Some(clash) =
+            kafka.controllers().find(|controller| state.brokers.is_live(controller.id))
+        {
+            return Err(format!("a broker and a controller have the id {}", clash.id));
+        }
+        // Usually, all replicas are at home, and no partition needs a look.
+        let works_at_home = |id: &BrokerId| {
+            state.partitions.led_by(*id) == 0 || state.is_working(kafka.home_directory(*id), *id)
+        };
+        if kafka.directories.moved_count() == 0 && state.brokers.by_id().keys().all(works_at_home) {
+            return Ok(());
+        }
+        let is_led_offline =
+            |row: &&Row| row.lists().leader.is_some_and(|leader| !state.is_online(row, leader));
+        if let Some(row) = state.partitions.iter().map(|(_, row)| row).find(is_led_offline) {
+            return Err(format!("the leader of {row:?} has lost its directory"));
+        }
         Ok(())
     }
 }

@@ -4,14 +4,13 @@
 //! The plan of a job is not stored, so the size is independent of the number of partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use yakt_base::machine::{Since, Timestamp};
 
-use super::{Healing, State};
+use super::{Healing, Standing, State};
 use crate::{
     BrokerId, ConfigValue, JobGoal, JobOutlook, PartitionId, PartitionRecord, TopicName, Uuid,
 };
@@ -211,110 +210,20 @@ impl Jobs {
             _ => None,
         })
     }
-}
-
-impl State {
-    pub fn jobs(&self) -> &Jobs {
-        &self.jobs
-    }
-
-    /// This state as a reader of its records knows it.
-    #[cfg(feature = "inspect")]
-    #[must_use]
-    pub fn without_jobs(&self) -> Self {
-        let mut plain = Self { jobs: Arc::default(), ..self.clone() };
-        // No record has the marks of replicas either.
-        plain.partitions.marks = super::partitions::Marks::default();
-        plain
-    }
 
     /// The brokers that an operator has cordoned. They get no new replicas.
     pub fn cordoned_brokers(&self) -> impl Iterator<Item = BrokerId> {
-        self.jobs.cordons.iter().copied()
+        self.cordons.iter().copied()
     }
 
     pub fn has_cordon(&self, broker: BrokerId) -> bool {
-        self.jobs.cordons.contains(&broker)
-    }
-
-    /// Whether neither an operator's cordon nor its directories keep new replicas from a broker.
-    pub fn takes_replicas(&self, broker: BrokerId) -> bool {
-        !self.has_cordon(broker) && !self.is_cordoned(broker)
-    }
-
-    /// Whether a plan may give a broker new replicas.
-    pub fn is_move_target(&self, broker: BrokerId) -> bool {
-        let drains = |job: &StoredJob| {
-            job.is_running() && matches!(&job.goal, JobGoal::Drain(all) if all.contains(&broker))
-        };
-        self.is_electable(broker)
-            && !self.is_awaited(broker)
-            && self.lag_of(broker).is_none()
-            && self.takes_replicas(broker)
-            && !self.jobs.all.values().any(drains)
-    }
-
-    /// Whether the replica of `broker` can copy: the broker is active, and the directory works.
-    pub fn can_copy(&self, (topic, id): &PartitionKey, broker: BrokerId) -> bool {
-        let slot = self.topics.number(topic).and_then(|it| self.partitions.slot(it, *id));
-        slot.is_some_and(|slot| self.can_lead(self.partitions.row(slot), broker))
-    }
-
-    /// Such as `orders/3`.
-    pub fn partition_name(&self, (topic, id): &PartitionKey) -> String {
-        format!("{}/{id}", self.topic(topic).map_or("", |it| it.fields.name.as_str()))
-    }
-
-    /// The replicas of a partition, as they were before its move in progress.
-    pub(crate) fn origin_of(&self, (topic, id): &PartitionKey) -> Vec<BrokerId> {
-        let slot = self.topics.number(topic).and_then(|it| self.partitions.slot(it, *id));
-        let origin = |slot| self.partitions.origins().of(slot, &self.partitions.row(slot).lists());
-        slot.map(origin).unwrap_or_default()
-    }
-
-    /// The brokers that copy a partition for a manual move, and are not forced to. A replica of an
-    /// earlier target counts, because it copies until the move ends.
-    pub fn manual_copies(&self, partition: &PartitionRecord) -> Vec<BrokerId> {
-        let PartitionRecord { replicas, isr, adding, removing, leader, .. } = partition;
-        let key = (partition.topic, partition.partition_id);
-        let is_moving = !adding.is_empty() || !removing.is_empty();
-        if !is_moving || leader.is_none() || self.jobs.flight(&key).is_some() {
-            return Vec::new();
-        }
-        let origin = self.origin_of(&key);
-        let new = replicas.iter().copied().filter(|id| !origin.contains(id) && !isr.contains(id));
-        new.filter(|id| self.can_copy(&key, *id) && !self.jobs.is_forced(key, *id)).collect()
-    }
-
-    /// Costs O(moves).
-    pub fn has_manual_copies(&self) -> bool {
-        let mut moving = self.partitions.reassigned().map(|slot| self.partition_in(slot).fields);
-        moving.any(|it| !self.manual_copies(&it).is_empty())
-    }
-
-    /// The recent cancels of manual moves, unless their partitions have other replicas by now.
-    pub fn cancelled_moves(&self) -> impl Iterator<Item = &CancelledMove> {
-        self.jobs.cancelled.iter().filter(|it| {
-            let now = self.partition(&it.key.0, it.key.1);
-            self.last_change().saturating_since(it.at) < CANCEL_NOTICE
-                && now.is_some_and(|now| now.fields.replicas == it.replicas)
-        })
-    }
-
-    /// A partition of `goal` that is being moved.
-    pub fn move_concerning(&self, goal: &JobGoal) -> Option<PartitionRecord> {
-        let slot = self.partitions.reassigned().find(|slot| {
-            let row = self.partitions.row(*slot);
-            goal.concerns(self.topics[row.topic()].fields.uuid, row.lists().all)
-        });
-        slot.map(|slot| self.partition_in(slot).fields)
+        self.cordons.contains(&broker)
     }
 
     /// For a restore or a recovery: the lost commands may have cancelled any job.
-    pub(crate) fn pause_jobs(&mut self, now: Timestamp) {
-        let jobs = Arc::make_mut(&mut self.jobs);
-        jobs.healing.is_suspended = jobs.healing.is_on;
-        for job in jobs.all.values_mut() {
+    pub(super) fn pause(&mut self, now: Timestamp) {
+        self.healing.is_suspended = self.healing.is_on;
+        for job in self.all.values_mut() {
             job.flights.values_mut().for_each(|flight| flight.is_restored = true);
             if job.is_running() {
                 let reason = "the cluster was restored or recovered".to_owned();
@@ -324,14 +233,13 @@ impl State {
     }
 
     /// For a handback: Kafka's controllers know neither jobs nor cordons.
-    pub(crate) fn give_up_jobs(&mut self, now: Timestamp) {
-        let jobs = Arc::make_mut(&mut self.jobs);
-        jobs.cordons.clear();
-        jobs.forced.clear();
+    pub(super) fn give_up(&mut self, now: Timestamp) {
+        self.cordons.clear();
+        self.forced.clear();
         // The waits of healing begin again when the next leader ends this hold.
-        jobs.healing.hold =
-            jobs.healing.is_on.then(|| "Kafka's controllers took the cluster".into());
-        for job in jobs.all.values_mut() {
+        self.healing.hold =
+            self.healing.is_on.then(|| "Kafka's controllers took the cluster".into());
+        for job in self.all.values_mut() {
             job.flights.clear();
             job.outlook.is_blocked = false;
             if !job.state.has_ended() {
@@ -339,5 +247,92 @@ impl State {
                 job.enter(JobState::Cancelled, now, Some(reason));
             }
         }
+    }
+}
+
+/// The moves of replicas in one state, both manual ones and those of jobs.
+pub struct ReplicaMoves<'a>(pub(super) &'a State);
+
+impl<'a> ReplicaMoves<'a> {
+    /// Whether a plan may give a broker new replicas.
+    pub fn is_target(&self, broker: BrokerId) -> bool {
+        let drains = |job: &StoredJob| {
+            job.is_running() && matches!(&job.goal, JobGoal::Drain(all) if all.contains(&broker))
+        };
+        self.0.is_electable(broker)
+            && !self.0.is_awaited(broker)
+            && self.0.lag_of(broker).is_none()
+            && self.0.takes_replicas(broker)
+            && !self.0.jobs.all.values().any(drains)
+    }
+
+    /// Whether the replica of `broker` can copy: the broker is active, and the directory works.
+    pub fn can_copy(&self, (topic, id): &PartitionKey, broker: BrokerId) -> bool {
+        let slot = self.0.slot_of(topic, *id);
+        slot.is_some_and(|slot| self.0.can_lead(self.0.partitions.row(slot), broker))
+    }
+
+    /// Whether the replica on a registered `broker` has left the ISR with every committed message. If
+    /// the leader crashes, it may be the only one that has them.
+    pub fn has_left_complete(&self, (topic, id): &PartitionKey, broker: BrokerId) -> bool {
+        let state = self.0;
+        let slot = state.slot_of(topic, *id);
+        let is_member = |slot| {
+            state.partitions.row(slot).lists().elr.contains(&broker)
+                || state
+                    .partitions
+                    .full_isrs
+                    .of(slot, broker)
+                    .is_some_and(|it| it != Standing::Doubtful)
+        };
+        state.keeps_findings() && state.live_epoch(broker).is_some() && slot.is_some_and(is_member)
+    }
+
+    /// The replicas of a partition, as they were before its move in progress.
+    pub(crate) fn origin_of(&self, (topic, id): &PartitionKey) -> Vec<BrokerId> {
+        let state = self.0;
+        let slot = state.slot_of(topic, *id);
+        let origin =
+            |slot| state.partitions.origins().of(slot, &state.partitions.row(slot).lists());
+        slot.map(origin).unwrap_or_default()
+    }
+
+    /// The brokers that copy a partition for a manual move, and are not forced to. A replica of an
+    /// earlier target counts, because it copies until the move ends.
+    pub fn manual_copies(&self, partition: &PartitionRecord) -> Vec<BrokerId> {
+        let PartitionRecord { replicas, isr, adding, removing, leader, .. } = partition;
+        let key = (partition.topic, partition.partition_id);
+        let is_moving = !adding.is_empty() || !removing.is_empty();
+        if !is_moving || leader.is_none() || self.0.jobs.flight(&key).is_some() {
+            return Vec::new();
+        }
+        let origin = self.origin_of(&key);
+        let new = replicas.iter().copied().filter(|id| !origin.contains(id) && !isr.contains(id));
+        new.filter(|id| self.can_copy(&key, *id) && !self.0.jobs.is_forced(key, *id)).collect()
+    }
+
+    /// Costs O(moves).
+    pub fn has_manual_copies(&self) -> bool {
+        let state = self.0;
+        let mut moving = state.partitions.reassigned().map(|slot| state.partition_in(slot).fields);
+        moving.any(|it| !self.manual_copies(&it).is_empty())
+    }
+
+    /// The recent cancels of manual moves, unless their partitions have other replicas by now.
+    pub fn cancelled(self) -> impl Iterator<Item = &'a CancelledMove> {
+        self.0.jobs.cancelled.iter().filter(move |it| {
+            let now = self.0.partition(&it.key.0, it.key.1);
+            self.0.last_change().saturating_since(it.at) < CANCEL_NOTICE
+                && now.is_some_and(|now| now.fields.replicas == it.replicas)
+        })
+    }
+
+    /// A partition of `goal` that is being moved.
+    pub fn concerning(&self, goal: &JobGoal) -> Option<PartitionRecord> {
+        let slot = self.0.partitions.reassigned().find(|slot| {
+            let row = self.0.partitions.row(*slot);
+            goal.concerns(self.0.topics[row.topic()].fields.uuid, row.lists().all)
+        });
+        slot.map(|slot| self.0.partition_in(slot).fields)
     }
 }

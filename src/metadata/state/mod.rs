@@ -19,28 +19,31 @@
 //! includes unregistered brokers. Otherwise it can get a diff. Diffs must report deleted topics, so
 //! the state remembers each deletion for ten minutes.
 //!
+//! Only this module changes the fields of [`State`]. A subject that needs several of them has a type
+//! that borrows the state.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `brokers`, `topics`, `partitions`, `producers`, `settings` | the objects and their indexes |
+//! | `objects` | single objects and lists of them, for readers |
 //! | `recent` | the changes of the last ten minutes, for diffs |
 //! | `entry`, `log` | the content of an offset, and the latest entries |
-//! | `history` | the latest commands, with their authors |
-//! | `jobs`, `healing` | jobs, their throttles, and cordons; the settings of healing |
-//! | `kafka` | the state for Kafka's brokers |
-//! | `displaced` | the replicas whose directories were lost |
-//! | `full_isr` | the replicas for which a partition waits after a crash |
+//! | `history` | the latest commands, with their authors; [`EventDrafter`] |
+//! | `jobs`, `healing` | jobs, throttles and cordons; [`ReplicaMoves`]; the settings of healing |
+//! | `kafka` | the state for Kafka's brokers; [`Inheritor`] and [`PhaseSwitch`] |
+//! | `displaced` | the replicas whose directories were lost, or that are disputed; [`ReplicaMarks`] |
+//! | `full_isr` | the replicas for which a partition waits after a crash; [`FullIsrTracker`] |
 //! | `findings` | the files, the lags and the lost records of brokers |
-//! | `min_isr` | the minimum ISR, and the partitions below it |
+//! | `min_isr` | the minimum ISR, and the partitions below it; [`MinIsr`] |
 //! | `notes` | the observations of earlier leaders, and the guard rails |
 //! | `chunked` | a list that is cheap to append to |
-//! | `snapshot`, `invariants` | writing, reading and checking the whole state |
+//! | `snapshot`, `invariants` | writing, reading and checking the whole state; [`InvariantCheck`] |
 
 use std::sync::Arc;
 
+use super::command::Concealer;
 use super::migrate::rules::{Rule, Rules, VERSION};
-use super::{
-    ConfigResource, PartitionRecord, Record, RecordOffset, RemoveTopicRecord, Stamped, Timestamp,
-};
+use super::{ConfigResource, Record, RecordOffset, RemoveTopicRecord, Timestamp};
 
 #[cfg(feature = "inspect")]
 pub(super) mod bookkeeping;
@@ -59,10 +62,10 @@ mod kafka;
 mod log;
 mod min_isr;
 mod notes;
+mod objects;
 mod partitions;
 mod producers;
 mod recent;
-mod redact;
 mod settings;
 mod snapshot;
 mod topics;
@@ -70,18 +73,29 @@ mod topics;
 pub(super) mod unrecorded;
 
 pub(super) use self::brokers::{BrokerEntry, Brokers};
+pub(super) use self::displaced::ReplicaMarks;
 pub(super) use self::entry::kraft_version;
 pub use self::entry::{Entry, PartitionEntry};
 use self::findings::Findings;
+pub(super) use self::full_isr::FullIsrTracker;
 pub use self::healing::{Healing, Restraint};
+pub(super) use self::history::EventDrafter;
 use self::history::{Draft, History, UncleanElections};
+pub(super) use self::invariants::InvariantCheck;
 pub(crate) use self::jobs::{Flight, HeldRate, Jobs, Side};
-pub use self::jobs::{JobState, PartitionKey, StoredJob};
-pub(crate) use self::kafka::Tail;
-pub use self::kafka::{Divergence, KafkaMode, Phase, SealProof, Succession, seal_end};
+pub use self::jobs::{JobState, PartitionKey, ReplicaMoves, StoredJob};
+pub use self::kafka::{
+    Divergence, Inheritor, KafkaMode, Phase, SealProof, Succession, has_leapt_since, seal_end,
+};
+pub(crate) use self::kafka::{
+    PhaseSwitch, Tail, first_epochs, resume_after_loss, seal_uses, skipped_producer_ids,
+    unfinished_rescue,
+};
 pub(super) use self::log::Entries;
 use self::log::Log;
-pub(super) use self::min_isr::MIN_ISR;
+pub use self::min_isr::MinIsr;
+use self::min_isr::index_min_isr;
+pub(super) use self::min_isr::{MIN_ISR, reread_minimums};
 pub(super) use self::notes::Note;
 use self::notes::Notes;
 pub(crate) use self::partitions::PartitionTroubles;
@@ -91,7 +105,7 @@ pub(super) use self::partitions::{
 pub use self::partitions::{Row, Standing};
 pub(super) use self::producers::Producers;
 pub(super) use self::recent::RecentChange;
-pub(super) use self::redact::Concealer;
+
 pub(super) use self::settings::{Configs, Features};
 pub use self::topics::TopicEntry;
 pub(super) use self::topics::{RemovedTopicEntry, TopicNumber, Topics};
@@ -125,31 +139,31 @@ pub(super) use self::topics::{RemovedTopicEntry, TopicNumber, Topics};
 /// the other rules about them. Configs without a topic may stay, as in Kafka.
 #[derive(Clone, Debug)]
 pub struct State {
-    pub(super) rules: Rules,
+    rules: Rules,
     /// The stamp of the last record.
     last_change: Timestamp,
     /// The offset of the next record.
     next_offset: RecordOffset,
-    pub(super) brokers: Brokers,
-    pub(super) topics: Topics,
-    pub(super) partitions: Partitions,
-    pub(super) producers: Producers,
-    pub(super) configs: Configs,
-    pub(super) features: Features,
-    pub(super) history: History,
+    brokers: Brokers,
+    topics: Topics,
+    partitions: Partitions,
+    producers: Producers,
+    configs: Configs,
+    features: Features,
+    history: History,
     /// The event of the command that is being applied.
     draft: Option<Draft>,
     /// Not part of snapshots and digests.
     unclean: UncleanElections,
-    pub(super) jobs: Arc<Jobs>,
-    pub(super) kafka: Option<KafkaMode>,
+    jobs: Arc<Jobs>,
+    kafka: Option<KafkaMode>,
     /// Not part of snapshots and digests.
-    pub(super) log: Log,
+    log: Log,
     notes: Notes,
     /// The Raft term of the command that is being applied. Not part of snapshots and digests.
-    pub(super) term: u64,
+    term: u64,
     /// The number of applied entries and deleted partitions. Not part of snapshots and digests.
-    pub(super) work: u64,
+    work: u64,
 }
 
 impl Default for State {
@@ -193,15 +207,68 @@ impl State {
         self.next_offset
     }
 
-    /// The number of records that describe the state.
-    pub(super) fn record_count(&self) -> usize {
-        self.brokers.record_count()
-            + self.topics.len()
-            + self.partitions.len()
-            + self.producers.by_id().len()
-            + usize::from(self.producers.block().is_some())
-            + self.configs.len()
-            + self.features.all().count()
+    pub(crate) const fn rules(&self) -> Rules {
+        self.rules
+    }
+
+    pub(crate) const fn broker_table(&self) -> &Brokers {
+        &self.brokers
+    }
+
+    pub(crate) const fn topic_table(&self) -> &Topics {
+        &self.topics
+    }
+
+    pub(crate) const fn partition_table(&self) -> &Partitions {
+        &self.partitions
+    }
+
+    pub(crate) const fn producer_table(&self) -> &Producers {
+        &self.producers
+    }
+
+    pub(crate) const fn config_table(&self) -> &Configs {
+        &self.configs
+    }
+
+    pub(crate) const fn feature_table(&self) -> &Features {
+        &self.features
+    }
+
+    pub(crate) const fn log(&self) -> &Log {
+        &self.log
+    }
+
+    pub(crate) const fn work(&self) -> u64 {
+        self.work
+    }
+
+    pub const fn history(&self) -> &History {
+        &self.history
+    }
+
+    pub const fn unclean_elections(&self) -> &UncleanElections {
+        &self.unclean
+    }
+
+    pub fn jobs(&self) -> &Jobs {
+        &self.jobs
+    }
+
+    pub fn healing(&self) -> &Healing {
+        &self.jobs.healing
+    }
+
+    pub const fn min_isr(&self) -> MinIsr<'_> {
+        MinIsr(self)
+    }
+
+    pub const fn moves(&self) -> ReplicaMoves<'_> {
+        ReplicaMoves(self)
+    }
+
+    pub const fn inheritor(&mut self) -> Inheritor<'_> {
+        Inheritor(self)
     }
 
     /// Applies the next record.
@@ -229,7 +296,7 @@ impl State {
                 "the stamp of {row:?} did not increase"
             );
         }
-        self.note_in_history(&entry);
+        EventDrafter(self).note_entry(&entry);
         self.append(now, entry);
     }
 
@@ -240,6 +307,13 @@ impl State {
         self.log.push(now, entry, self.kafka.as_ref().map(|_| self.partitions.len()));
     }
 
+    /// Applies an entry that takes no offset.
+    fn apply_aside(&mut self, now: Timestamp, mut entry: Entry) {
+        self.last_change = now;
+        self.log.hide(now);
+        self.apply_entry(now, &mut entry, true);
+    }
+
     /// Changes the object of `entry`.
     fn apply_entry(&mut self, now: Timestamp, entry: &mut Entry, is_inherited: bool) {
         self.work += 1;
@@ -247,7 +321,7 @@ impl State {
         match &*entry {
             Entry::Plain(record) => self.replay_plain(record),
             Entry::Partition(partition) => {
-                self.follow_full_isr(&partition.row, is_inherited);
+                FullIsrTracker(self).follow(&partition.row, is_inherited);
                 self.partitions.replay(partition.row.clone(), self.rules, is_inherited);
             }
             Entry::Broker(broker, _) => self.brokers.replay(broker, self.rules),
@@ -262,7 +336,7 @@ impl State {
             Record::RegistrationChange(change) => self.brokers.replay_change(change.clone()),
             Record::Topic(topic) => {
                 self.topics.replay(topic.clone());
-                self.index_min_isr(&topic.fields.name, true);
+                index_min_isr(self, &topic.fields.name, true);
             }
             Record::RegisterBroker(_) | Record::Partition(_) => {
                 unreachable!("it has its own entry")
@@ -270,7 +344,7 @@ impl State {
             Record::RemoveTopic(removed) => {
                 let RemoveTopicRecord { uuid, name, .. } = &removed.fields;
                 if let Some(topic) = self.topics.number(uuid) {
-                    self.work += self.partitions.remove_some(topic, usize::MAX) as u64;
+                    self.remove_partitions(topic, usize::MAX);
                     self.partitions.shortfalls.set_minimum(topic, None);
                     self.log.note_removal(self.topics[topic].clone(), removed.timestamp);
                 }
@@ -284,7 +358,7 @@ impl State {
                 if let ConfigResource::Topic(name) = &config.fields.resource
                     && config.fields.name.as_str() == MIN_ISR
                 {
-                    self.index_min_isr(name, false);
+                    index_min_isr(self, name, false);
                 }
             }
             Record::FeatureLevel(feature) => self.features.replay(feature.clone()),
@@ -296,9 +370,29 @@ impl State {
         self.replay_entry(row.stamp(), self.partition_entry(row));
     }
 
+    /// Removes at most `max` partitions of a topic that is being deleted. Returns their number.
+    pub(crate) fn remove_partitions(&mut self, topic: TopicNumber, max: usize) -> usize {
+        let removed = self.partitions.remove_some(topic, max);
+        self.work += removed as u64;
+        removed
+    }
+
+    pub(crate) fn set_jobs(&mut self, jobs: Arc<Jobs>) {
+        self.jobs = jobs;
+    }
+
+    pub(crate) const fn set_term(&mut self, term: u64) {
+        self.term = term;
+    }
+
+    /// Returns the rules that were in force before.
+    pub(crate) const fn replace_rules(&mut self, rules: Rules) -> Rules {
+        std::mem::replace(&mut self.rules, rules)
+    }
+
     /// Skips the offsets that lost records may have had. A cluster writes less than one record per
     /// microsecond on average, so no earlier offset has reached the cluster time `now`.
-    pub(super) fn skip_offsets(&mut self, now: Timestamp) {
+    fn skip_offsets(&mut self, now: Timestamp) {
         if self.rules.has(Rule::SkippedOffsets) {
             let skipped = RecordOffset::try_from(now.micros()).unwrap_or(self.next_offset);
             self.next_offset = self.next_offset.max(skipped);
@@ -324,53 +418,36 @@ impl State {
         self.topics.forget_removed(stamp);
     }
 
-    pub(super) fn row_of(&self, partition: &Stamped<PartitionRecord>) -> Row {
-        let PartitionRecord { topic, partition_id, leader, .. } = &partition.fields;
-        let Some(topic) = self.topics.number(topic) else { panic!("there is no topic {topic}") };
-        let leader = leader.map(|uuid| {
-            let id = self.brokers.id_of_latest(&uuid);
-            id.unwrap_or_else(|| {
-                panic!("the leader {uuid} of partition {partition_id} is unknown or replaced")
-            })
-        });
-        Row::of(topic, leader, partition)
+    /// Passes every object that can hold a secret to `concealer`, and forgets the history and the
+    /// last records. Only the snapshot of the result is of use.
+    pub(crate) fn conceal(&mut self, concealer: &mut dyn Concealer) {
+        let mut configs: Vec<_> = self.configs.shared().collect();
+        for config in &mut configs {
+            concealer.config(&mut Arc::make_mut(config).fields);
+        }
+        self.configs = Configs::restore(self.last_change, configs);
+        concealer.fallbacks(Arc::make_mut(&mut self.notes.fallbacks));
+        if let Some(kafka) = &mut self.kafka {
+            kafka.conceal(concealer);
+        }
+        self.history = History::default();
+        self.forget_log();
     }
 
-    /// The whole record of the partition in a slot.
-    pub(super) fn partition_in(&self, slot: Slot) -> Stamped<PartitionRecord> {
-        let (row, mut record) = (self.partitions.row(slot), self.polled_partition_in(slot));
-        let (lists, fields) = (row.lists(), &mut record.fields);
-        fields.eligible_leader_replicas = lists.elr.to_vec();
-        fields.last_known_leader = lists.last_leader;
-        fields.below_min_isr =
-            fields.isr.len() < fields.replicas.len() && self.is_row_below_min_isr(row);
-        record
+    /// This state as a reader of its records knows it.
+    #[cfg(feature = "inspect")]
+    #[must_use]
+    pub fn without_jobs(&self) -> Self {
+        let mut plain = Self { jobs: Arc::default(), ..self.clone() };
+        // No record has the marks of replicas either.
+        plain.partitions.marks = partitions::Marks::default();
+        plain
     }
 
-    /// The record of the partition in a slot, as polls, watches and replies have it.
-    pub(super) fn polled_partition_in(&self, slot: Slot) -> Stamped<PartitionRecord> {
-        let row = self.partitions.row(slot);
-        row.to_record(
-            self.topics[row.topic()].fields.uuid,
-            self.leader_of(row).map(|it| it.fields.uuid),
-        )
-    }
-
-    pub fn partition_entry(&self, row: Row) -> Entry {
-        let (topic, leader) = (self.topics[row.topic()].clone(), self.leader_of(&row).cloned());
-        let (moved, has_elr_fields) = (self.moved_directories(&row), self.has_elr_fields());
-        Entry::Partition(PartitionEntry { row, topic, leader, moved, has_elr_fields })
-    }
-
-    /// The entry of a registered broker, which keeps its cordoned directories while it is live.
-    pub(super) fn broker_entry(&self, broker: BrokerEntry) -> Entry {
-        let kafka = self.kafka().filter(|_| !broker.fields.is_closed());
-        let cordoned = kafka.and_then(|kafka| kafka.cordons.get(&broker.fields.broker_id).cloned());
-        Entry::Broker(broker, cordoned)
-    }
-
-    /// Only the latest incarnation of a broker can lead.
-    fn leader_of(&self, row: &Row) -> Option<&BrokerEntry> {
-        self.brokers.latest(row.lists().leader?)
+    /// No record describes the history, so a replay of records lacks it.
+    #[cfg(any(test, feature = "inspect"))]
+    #[must_use]
+    pub fn without_history(&self) -> Self {
+        Self { history: History::default(), ..self.clone() }
     }
 }

@@ -51,6 +51,27 @@ pub(super) struct Notes {
     last_heard: Arc<BTreeMap<BrokerId, (RecordOffset, Timestamp)>>,
 }
 
+impl Notes {
+    fn findings_mut(&mut self) -> &mut Findings {
+        Arc::make_mut(&mut self.findings)
+    }
+
+    /// A silence counts only while a leader listens, so only its first note shows when it began.
+    fn date_silences(&mut self, now: Timestamp) {
+        let dated = self.silences.iter().map(|(id, &(epoch, millis))| {
+            let micros = now.micros().saturating_sub(u64::from(millis) * 1_000);
+            let known = self.last_heard.get(id).filter(|it| it.0 == epoch);
+            (*id, known.copied().unwrap_or((epoch, Timestamp::from_micros(micros))))
+        });
+        self.last_heard = Arc::new(dated.collect());
+    }
+
+    /// For a restore or a recovery: the lost commands may have cleared any silence.
+    pub(super) fn forget_silences(&mut self) {
+        (self.silences, self.last_heard) = Default::default();
+    }
+}
+
 impl State {
     pub fn fallbacks(&self) -> &Fallbacks {
         &self.notes.fallbacks
@@ -58,10 +79,6 @@ impl State {
 
     pub(super) fn findings(&self) -> &Findings {
         &self.notes.findings
-    }
-
-    fn findings_mut(&mut self) -> &mut Findings {
-        Arc::make_mut(&mut self.notes.findings)
     }
 
     pub const fn unreached_nodes(&self) -> &BTreeSet<NodeId> {
@@ -73,26 +90,16 @@ impl State {
         &self.notes.guard_rails
     }
 
-    /// For a rescue: brokers have no copy of the fallbacks, the guard rails and the rule for elections.
-    pub fn adopt_fallbacks(&mut self, former: &Self) {
-        self.notes.fallbacks = Arc::clone(&former.notes.fallbacks);
-        self.notes.guard_rails = Arc::clone(&former.notes.guard_rails);
-        self.findings_mut().rule = former.findings().rule;
-    }
-
-    /// For a rescue: brokers have no copy of the notes about their own restarts.
-    pub fn adopt_restarts(&mut self, former: &Self) {
-        for (id, uuid) in former.notes.outdated.iter() {
-            if self.brokers.id_of_latest(uuid) == Some(*id) {
-                Arc::make_mut(&mut self.notes.outdated).insert(*id, *uuid);
-            }
-        }
-    }
-
     pub fn noted_silences(&self) -> impl Iterator<Item = (Incarnation, Duration)> {
         self.notes.silences.iter().map(|(&broker_id, &(broker_epoch, millis))| {
             (Incarnation { broker_id, broker_epoch }, Duration::from_millis(millis.into()))
         })
+    }
+
+    /// The time of the last heartbeat of `id`, if a leader has noted its silence.
+    pub(super) fn silent_since(&self, id: BrokerId) -> Option<Timestamp> {
+        let epoch = self.brokers.latest(id)?.fields.broker_epoch;
+        self.notes.last_heard.get(&id).filter(|it| it.0 == epoch).map(|it| it.1)
     }
 
     /// The Kafka brokers that got a snapshot of the metadata while they ran. Until its restart, such
@@ -104,26 +111,42 @@ impl State {
         })
     }
 
+    /// For a rescue: brokers have no copy of the fallbacks, the guard rails and the rule for elections.
+    pub fn adopt_fallbacks(&mut self, former: &Self) {
+        self.notes.fallbacks = Arc::clone(&former.notes.fallbacks);
+        self.notes.guard_rails = Arc::clone(&former.notes.guard_rails);
+        self.notes.findings_mut().rule = former.findings().rule;
+    }
+
+    /// For a rescue: brokers have no copy of the notes about their own restarts.
+    pub fn adopt_restarts(&mut self, former: &Self) {
+        for (id, uuid) in former.notes.outdated.iter() {
+            if self.brokers.id_of_latest(uuid) == Some(*id) {
+                Arc::make_mut(&mut self.notes.outdated).insert(*id, *uuid);
+            }
+        }
+    }
+
     pub(crate) fn take_note(&mut self, now: Timestamp, note: &Note) {
         match note {
             Note::RaiseEpoch => self.kafka.iter_mut().for_each(|kafka| kafka.epochs.raise()),
             Note::Settings(all) => {
                 self.notes.fallbacks = all.clone().into();
-                self.renew_timeouts(now);
+                self.inheritor().renew_timeouts(now);
             }
             Note::GuardRails(change) => {
                 self.notes.guard_rails = self.guard_rails().with(change).into();
             }
-            Note::Broker(broker, finding) => self.findings_mut().note(now, *broker, finding),
-            Note::ElectionRule(rule) => self.findings_mut().rule = *rule,
-            Note::WantsEligible(wants) => self.findings_mut().wants_eligible = *wants,
-            Note::Dismissed(id) => _ = self.findings_mut().witnesses.insert(*id, true),
-            Note::Reset(id) => _ = self.findings_mut().witnesses.remove(id),
+            Note::Broker(broker, finding) => self.notes.findings_mut().note(now, *broker, finding),
+            Note::ElectionRule(rule) => self.notes.findings_mut().rule = *rule,
+            Note::WantsEligible(wants) => self.notes.findings_mut().wants_eligible = *wants,
+            Note::Dismissed(id) => _ = self.notes.findings_mut().witnesses.insert(*id, true),
+            Note::Reset(id) => _ = self.notes.findings_mut().witnesses.remove(id),
             Note::Unreached(None) => self.notes.unreached.clear(),
             Note::Unreached(Some(node)) => {
                 self.notes.unreached.insert(*node);
                 // The brokers may have sent every heartbeat, so the next leader owes them a whole session.
-                self.forget_silences();
+                self.notes.forget_silences();
             }
             Note::Snapshot(uuid) => {
                 let id = self.brokers.id_of_latest(uuid);
@@ -144,30 +167,9 @@ impl State {
                         })
                 });
                 if self.keeps_findings() {
-                    self.date_silences(now);
+                    self.notes.date_silences(now);
                 }
             }
         }
-    }
-
-    /// A silence counts only while a leader listens, so only its first note shows when it began.
-    fn date_silences(&mut self, now: Timestamp) {
-        let dated = self.notes.silences.iter().map(|(id, &(epoch, millis))| {
-            let micros = now.micros().saturating_sub(u64::from(millis) * 1_000);
-            let known = self.notes.last_heard.get(id).filter(|it| it.0 == epoch);
-            (*id, known.copied().unwrap_or((epoch, Timestamp::from_micros(micros))))
-        });
-        self.notes.last_heard = Arc::new(dated.collect());
-    }
-
-    /// The time of the last heartbeat of `id`, if a leader has noted its silence.
-    pub(super) fn silent_since(&self, id: BrokerId) -> Option<Timestamp> {
-        let epoch = self.brokers.latest(id)?.fields.broker_epoch;
-        self.notes.last_heard.get(&id).filter(|it| it.0 == epoch).map(|it| it.1)
-    }
-
-    /// For a restore or a recovery: the lost commands may have cleared any silence.
-    pub(crate) fn forget_silences(&mut self) {
-        (self.notes.silences, self.notes.last_heard) = Default::default();
     }
 }

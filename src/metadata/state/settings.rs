@@ -6,10 +6,9 @@ use imbl::OrdMap;
 use yakt_base::machine::Timestamp;
 
 use super::recent::{RecentChange, RecentChanges};
-use crate::value::{ELR_VERSION, METADATA_VERSION};
 use crate::{
-    ConfigName, ConfigRecord, ConfigResource, ConfigValue, FeatureLevelRecord, FeatureName,
-    Stamped, TopicName,
+    ConfigName, ConfigRecord, ConfigResource, ConfigValue, ELR_VERSION, FeatureLevelRecord,
+    FeatureName, METADATA_VERSION, Stamped, TopicName,
 };
 
 pub(crate) type ConfigEntry = Arc<Stamped<ConfigRecord>>;

@@ -15,6 +15,7 @@ use yakt_base::machine::{Since, Snapshot, Timestamp};
 
 use super::brokers::{BrokerChangeEntry, BrokerEntry, Brokers};
 use super::history::{History, UncleanElections, WrittenHistory};
+use super::invariants::InvariantCheck;
 use super::jobs::Jobs;
 use super::kafka::{KafkaMode, WrittenKafkaMode};
 use super::partitions::{
@@ -278,9 +279,9 @@ impl Snapshot for State {
         };
         state.partitions.marks = Marks::restore(head.marks);
         state.partitions.full_isrs = Standings::restore(head.full_isrs);
-        state.check_last_change(now).map_err(DecodeError::corrupt)?;
-        state.check_contents().map_err(DecodeError::corrupt)?;
-        state.partitions.shortfalls = state.counted_shortfalls();
+        InvariantCheck(&state).check_last_change(now).map_err(DecodeError::corrupt)?;
+        InvariantCheck(&state).check_contents().map_err(DecodeError::corrupt)?;
+        state.partitions.shortfalls = state.min_isr().counted_shortfalls();
         Ok(state)
     }
 }

@@ -2,21 +2,22 @@
 
 use super::losses::{LEVELS, Start};
 use super::*;
+use crate::state::unfinished_rescue;
 use crate::{
     ChosenLeader, ChosenLeaders, Command, CreatePartitions, DivergentFetch, ElectionCause, LogEnd,
-    Mandate, UnregisterBroker, Vacancy,
+    Mandate, UnregisterBroker, Vacancy, has_leapt_since,
 };
 
 const UNCLEAN: &str = "unclean.leader.election.enable";
 
 impl Cluster {
     pub(super) fn vacancy(&self) -> Vacancy {
-        self.state.vacancy(&topic("t"), nth(0)).unwrap()
+        Vacancy::of(&self.state, &topic("t"), nth(0)).unwrap()
     }
 
     fn choice(&self, leader: u32, is_proven: bool) -> ChosenLeaders {
         let choice =
-            ChosenLeader { revival: self.vacancy().led_by(id(leader)), logs: vec![], is_proven };
+            ChosenLeader { repair: self.vacancy().led_by(id(leader)), logs: vec![], is_proven };
         let asked = Timestamp::from_micros(self.clock);
         ChosenLeaders { cause: ElectionCause::Automatic, asked, choices: vec![choice] }
     }
@@ -92,7 +93,7 @@ fn a_displaced_replica_regains_its_claim_only_by_a_proof() {
         }
         // With eligible replicas, its unclean start has left it only the last known leader.
         assert_eq!(cluster.first("t").recovering, level == 33);
-        assert_eq!(cluster.state.partitions.marks.len(), 0);
+        assert_eq!(cluster.state.partition_table().marks.len(), 0);
     }
 }
 
@@ -170,7 +171,7 @@ fn a_refused_broker_neither_gains_nor_loses_a_leadership() {
         leading.diverge(1, DivergentFetch::Ahead);
         assert!(leading.elect("t", Election::Preferred).is_err());
         assert!(leading.reassign("t", Some(&[2])).is_err());
-        assert!(leading.leader() == Some(1) && leading.state.unfinished_rescue().is_some());
+        assert!(leading.leader() == Some(1) && unfinished_rescue(&leading.state).is_some());
         leading.stop(&[1]);
         assert_eq!(leading.leader(), Some(2));
     }
@@ -197,7 +198,7 @@ fn a_broker_of_another_history_returns_to_partitions_without_a_leader() {
     choice.choices[0].logs.push((id(2), Some(LogEnd { epoch: Some(7_000), offset: 1 })));
     assert!(cluster.install(choice));
     assert_eq!(cluster.first("t").leader_epoch.get(), 7_001);
-    assert_eq!(cluster.state.unfinished_rescue(), None);
+    assert_eq!(unfinished_rescue(&cluster.state), None);
 }
 
 #[test]
@@ -228,7 +229,7 @@ fn a_partition_that_both_histories_add_has_other_leader_epochs_in_each() {
             it.state.partition(&topic, nth(1)).unwrap().fields.leader_epoch.get()
         });
         assert_eq!((epochs[0], epochs[1] >= 1_000), (0, skips));
-        assert!(first.state.has_leapt_since(&ahead.state));
+        assert!(has_leapt_since(&first.state, &ahead.state));
     }
 }
 
@@ -241,9 +242,9 @@ fn a_second_import_has_the_topics_and_replicas_of_both_histories_and_no_isr() {
     first.reassign("t", Some(&[3, 2])).unwrap();
     first.report_isr(&[1, 2, 3]);
     assert!(
-        first.state.has_leapt_since(&ahead.state) && !ahead.state.has_leapt_since(&first.state)
+        has_leapt_since(&first.state, &ahead.state) && !has_leapt_since(&ahead.state, &first.state)
     );
-    ahead.state.join_history(&first.state).unwrap();
+    ahead.state.inheritor().join_history(&first.state).unwrap();
     let second = ahead.rescued();
     second.state.check_invariants(Timestamp::from_micros(second.clock)).unwrap();
     assert_eq!((second.seen("late").1, second.seen("new").1), (Some(2), Some(1)));

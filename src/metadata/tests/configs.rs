@@ -61,7 +61,7 @@ impl Cluster {
 
     fn in_force(&self, owner: &str, name: &str) -> Option<String> {
         let resource = resource(owner);
-        let mut configs = self.state.describe_configs(&resource).unwrap();
+        let mut configs = self.state.configs_in_force().describe(&resource).unwrap();
         configs.find(|config| config.name == name).unwrap().value.map(str::to_owned)
     }
 }

@@ -143,5 +143,5 @@ fn eligible_replicas_begin_with_the_highest_minimum_of_all_files() {
         cluster.read_file(broker, minimum);
     }
     cluster.extend(&Command::TurnOnEligible).unwrap();
-    assert_eq!((cluster.state.keeps_elr(), cluster.state.default_min_isr()), (true, 2));
+    assert_eq!((cluster.state.keeps_elr(), cluster.state.min_isr().cluster_default()), (true, 2));
 }

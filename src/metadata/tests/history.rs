@@ -11,7 +11,7 @@ use crate::{
 
 impl Cluster {
     fn page(&self, query: &HistoryQuery) -> HistoryPage {
-        self.state.history_page(query, true).unwrap()
+        self.state.history().page(query, true).unwrap()
     }
 
     fn newest(&self) -> HistoryEntry {
@@ -115,7 +115,7 @@ fn an_unclean_election_is_found_by_its_topic_whatever_caused_it() {
     assert!(cluster.newest_values().contains(&"t-0 leader (unclean) 1 2".to_owned()));
     let query = HistoryQuery { name: Some("t".to_owned()), ..HistoryQuery::default() };
     assert_eq!(cluster.page(&query).entries[0], entry);
-    assert_eq!(cluster.state.unclean_elections_after(Timestamp::ZERO).count(), 50);
+    assert_eq!(cluster.state.unclean_elections().after(Timestamp::ZERO).count(), 50);
 }
 
 /// Whether the names of `count` topics that lose messages together find that entry, and whether

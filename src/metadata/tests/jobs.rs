@@ -53,9 +53,9 @@ impl Cluster {
     }
 
     fn settle(&mut self) {
-        assert!(self.state.has_unsettled_jobs());
+        assert!(self.state.dry_run().has_unsettled_jobs());
         self.order(JobChange::Settle).unwrap();
-        assert!(!self.state.has_unsettled_jobs());
+        assert!(!self.state.dry_run().has_unsettled_jobs());
     }
 
     pub(super) fn job(&self) -> &StoredJob {
@@ -68,7 +68,7 @@ impl Cluster {
     }
 
     fn own(&self, owner: &str, name: &str) -> Option<&str> {
-        self.state.configs.value(&resource(owner), name)
+        self.state.config_table().value(&resource(owner), name)
     }
 
     fn throttles(&self) -> usize {

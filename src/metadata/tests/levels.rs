@@ -3,10 +3,10 @@
 use super::kafka::directory;
 use super::*;
 use crate::feature::ELR_VERSION;
-use crate::security::{AclFault, acl};
+use crate::security::{AclFault, acl, acls_allow, check_acl};
 use crate::{
-    Acl, AllocateProducerIds, Audience, Command, DelegationToken, METADATA_VERSION, ProducerId,
-    RegisterProducer, RegisteredController, TokenPeriod, UpdateFeature,
+    Acl, AllocateProducerIds, Audience, Command, DelegationToken, Diff, METADATA_VERSION,
+    ProducerId, RegisterProducer, RegisteredController, TokenPeriod, UpdateFeature,
 };
 
 impl Cluster {
@@ -97,9 +97,9 @@ fn a_range_of_hosts_needs_level_32_but_a_stored_denial_always_counts() {
         let mut cluster = Cluster::founded(level, &[1]);
         let acls =
             vec![rule("127.0.0.0/8", false), rule("127.0.0.1", true), rule("10.0.0.0/8", true)];
-        assert_eq!(cluster.state.check_acl(&acls[0]), verdict);
+        assert_eq!(check_acl(&cluster.state, &acls[0]), verdict);
         cluster.extend(&Command::AlterAcls { acls, exist: true }).unwrap();
-        let may = |host| cluster.state.acls_allow("User:a", host, acl::DELETE, (acl::TOPIC, "t"));
+        let may = |host| acls_allow(&cluster.state, "User:a", host, acl::DELETE, (acl::TOPIC, "t"));
         assert_eq!(["127.0.0.1", "10.1.1.1"].map(may), [Some(false), Some(level == 32)]);
     }
 }
@@ -144,7 +144,7 @@ fn a_no_op_shows_in_no_diff_and_leaves_watchers_no_gap() {
     let (offset, time) = (cluster.state.next_offset(), cluster.state.last_change());
     cluster.extend(&Command::Idle).unwrap();
     let state = cluster.state;
-    assert!(state.diff_since(state.last_change(), time, Audience::Broker).unwrap().is_empty());
+    assert!(Diff::since(&state, state.last_change(), time, Audience::Broker).unwrap().is_empty());
     let batch = state.batches_from(offset).unwrap().next().unwrap();
     assert_eq!((batch.records().len(), batch.next_offset()), (1, state.next_offset()));
 }

@@ -4,7 +4,7 @@ use super::kafka::directory;
 use super::*;
 use crate::{
     AlterConfigs, BrokerFile, Command, ConfigChange, ConfigOperation, ConfigResource, Finding,
-    UnregisterBroker,
+    UnregisterBroker, Vacancy,
 };
 
 /// The levels of `metadata.version` of a new cluster without and with eligible leader replicas.
@@ -288,7 +288,7 @@ fn the_last_member_of_a_restored_isr_leads_although_unclean_elections_are_allowe
         cluster.enrol(3, Start::Unclean);
         cluster = cluster.at_version(4);
         assert_eq!(
-            (cluster.leader(), cluster.state.unclean_candidates().flatten().count()),
+            (cluster.leader(), Vacancy::unclean_candidates(&cluster.state).flatten().count()),
             (None, 0)
         );
 
@@ -296,7 +296,7 @@ fn the_last_member_of_a_restored_isr_leads_although_unclean_elections_are_allowe
         abandoned
             .run(Command::UnregisterBroker(UnregisterBroker { broker: id(3).into(), epoch: None }))
             .unwrap();
-        assert_eq!(abandoned.state.unclean_candidates().flatten().count(), 1);
+        assert_eq!(Vacancy::unclean_candidates(&abandoned.state).flatten().count(), 1);
 
         cluster.run(Command::UnfenceBroker(cluster.session(3))).unwrap();
         assert_eq!((cluster.leader(), cluster.state.election_counts().unclean), (Some(3), 0));

@@ -4,7 +4,7 @@ use super::*;
 use crate::BrokerStatus::{Alive, Closed, Fenced};
 use crate::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, CreatePartition, CreatePartitions,
-    LeaderChoice, LeaderEpoch, PartitionHealth,
+    LeaderChoice, LeaderEpoch, ListedPartition, PartitionHealth,
 };
 
 #[test]
@@ -225,7 +225,7 @@ fn a_list_of_partitions_continues_after_any_of_them() {
     cluster.set(4, Fenced);
     let list = |after: Option<(&str, u32)>, prefix: &str, health| -> Vec<String> {
         let after = after.map(|(name, number)| (name, nth(number)));
-        let listed = cluster.state.partitions_after(after, prefix, health);
+        let listed = ListedPartition::after(&cluster.state, after, prefix, health, false);
         let wanted = listed.filter(|partition| partition.record.is_some());
         wanted.map(|p| format!("{}{}", p.topic.fields.name, p.id.get())).collect()
     };

@@ -141,8 +141,8 @@ fn the_proposer_places_as_the_machine_does() {
     by_machine.set(6, BrokerStatus::Fenced);
     let mut by_proposer = by_machine.clone();
     for (asked, seeded) in [(create(7, 3, 0), create(7, 3, 5)), (grow(20, 0), grow(20, 5))] {
-        let placed = by_proposer.state.placed(&asked, 5).unwrap();
-        assert_eq!(by_proposer.state.placed(&placed, 5), None, "it has assignments");
+        let placed = by_proposer.state.dry_run().placed(&asked, 5).unwrap();
+        assert_eq!(by_proposer.state.dry_run().placed(&placed, 5), None, "it has assignments");
         assert_eq!(by_proposer.run(placed), by_machine.run(seeded));
         assert!(bytes(&by_proposer.state) == bytes(&by_machine.state));
     }
@@ -151,16 +151,16 @@ fn the_proposer_places_as_the_machine_does() {
 #[test]
 fn the_proposer_leaves_refusals_to_the_machine() {
     let cluster = Cluster::of(3);
-    assert_eq!(cluster.state.placed(&create(1, 4, 0), 0), None);
-    assert_eq!(cluster.state.placed(&grow(2, 0), 0), None);
+    assert_eq!(cluster.state.dry_run().placed(&create(1, 4, 0), 0), None);
+    assert_eq!(cluster.state.dry_run().placed(&grow(2, 0), 0), None);
 }
 
 #[test]
 fn the_largest_request_is_placed_by_the_proposer_only_if_it_fits() {
     let mut cluster = Cluster::of(200);
-    let placed = cluster.state.placed(&create(10_000, 3, 0), 0).unwrap();
+    let placed = cluster.state.dry_run().placed(&create(10_000, 3, 0), 0).unwrap();
     assert!(encode_versioned(&placed).len() < COMMAND_BYTES_MAX);
-    assert_eq!(cluster.state.placed(&create(10_000, 5, 0), 0), None);
+    assert_eq!(cluster.state.dry_run().placed(&create(10_000, 5, 0), 0), None);
     cluster.run(create(10_000, 5, 0)).unwrap();
     assert_eq!(led(&cluster), [50; 200]);
 }

@@ -83,7 +83,7 @@ impl Cluster {
     }
 
     fn lists(&self, name: &str) -> bool {
-        self.state.describe_configs(&resource("t")).unwrap().any(|it| it.name == name)
+        self.state.configs_in_force().describe(&resource("t")).unwrap().any(|it| it.name == name)
     }
 }
 
@@ -103,7 +103,7 @@ fn values_that_only_a_broker_can_check_need_a_broker() {
             new.send(route, &[&format!("!{command}")]);
         }
         new.send("forward", &[&command]);
-        assert_eq!(new.state.harmful_configs().next(), None);
+        assert_eq!(new.state.configs_in_force().harmful_configs().next(), None);
         cluster(None).send("direct", &[&command]);
     }
     cluster(Some(25)).send(
@@ -181,9 +181,9 @@ fn harmful_values_are_refused_on_every_route_and_stored_ones_are_named() {
         old.send("direct", &[command]);
         let mut upgraded = old.at_version(3);
         upgraded.send("http", &["all log.retention.ms=-1", "1 log.roll.ms=5", "t retention.ms=-1"]);
-        assert_eq!(upgraded.state.harmful_configs().count(), 1, "{command}");
+        assert_eq!(upgraded.state.configs_in_force().harmful_configs().count(), 1, "{command}");
         upgraded.send("http", &[command.split(['+', '=']).next().unwrap()]);
-        assert_eq!(upgraded.state.harmful_configs().next(), None);
+        assert_eq!(upgraded.state.configs_in_force().harmful_configs().next(), None);
     }
     cluster(Some(25))
         .send("http", &["all max.connections.per.ip.overrides=::1:5,10.0.0.1:5,localhost:5"]);
@@ -227,10 +227,11 @@ fn remote_storage_needs_brokers_that_have_it() {
     old.send("http", &["t remote.storage.enable=true"]);
     let mut upgraded = old.at_version(3);
     upgraded.send("whole", &["t remote.storage.enable=true;retention.ms=-1"]);
-    assert!(upgraded.state.harmful_configs().any(|it| it.starts_with("topic t has remote.")));
+    let configs = upgraded.state.configs_in_force();
+    assert!(configs.harmful_configs().any(|it| it.starts_with("topic t has remote.")));
     upgraded.topic("__remote_log_metadata", &[&[1]]);
     upgraded.create_with("u", REMOTE, "true").unwrap();
-    assert_eq!(upgraded.state.harmful_configs().next(), None);
+    assert_eq!(upgraded.state.configs_in_force().harmful_configs().next(), None);
 }
 
 #[test]
@@ -350,10 +351,10 @@ fn topics_have_the_configs_of_their_release() {
             "t segment.bytes=1000",
         ],
     );
-    assert_eq!(old.state.harmful_configs().next(), None);
+    assert_eq!(old.state.configs_in_force().harmful_configs().next(), None);
     old.add_broker(2, 27);
     old.send("http", &["!t segment.bytes=2000"]);
-    assert_eq!(old.state.harmful_configs().count(), 1);
+    assert_eq!(old.state.configs_in_force().harmful_configs().count(), 1);
 }
 
 #[test]
@@ -394,10 +395,11 @@ fn a_stored_acl_for_a_range_is_named_below_its_level() {
     };
     old.extend(&Command::AlterAcls { acls: vec![acl], exist: true }).unwrap();
     let mut upgraded = old.at_version(3);
-    assert!(upgraded.state.ignored_acls().is_some_and(|it| it.contains("127.0.0.0/8")));
+    let problem = upgraded.state.configs_in_force().ignored_acls();
+    assert!(problem.is_some_and(|it| it.contains("127.0.0.0/8")));
     let name = "metadata.version".parse().unwrap();
     upgraded
         .run(Command::UpdateFeature(UpdateFeature { name, level: 32, allow_downgrade: false }))
         .unwrap();
-    assert_eq!(upgraded.state.ignored_acls(), None);
+    assert_eq!(upgraded.state.configs_in_force().ignored_acls(), None);
 }

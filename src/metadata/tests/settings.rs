@@ -64,7 +64,7 @@ fn a_topic_without_its_own_config_uses_the_default_of_all_brokers() {
     cluster.topic("t", &[&[1]]);
     let topic = ConfigResource::Topic("t".parse().unwrap());
     let seen = |cluster: &Cluster| {
-        let mut configs = cluster.state.describe_configs(&topic).unwrap();
+        let mut configs = cluster.state.configs_in_force().describe(&topic).unwrap();
         let config = configs.find(|config| config.name == "retention.ms").unwrap();
         (config.value.map(str::to_owned), config.source)
     };

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Cluster, id};
+use crate::Forecast;
 use crate::StopEffect::{self, BelowMinIsr, Offline};
 
 /// Four brokers, and the topic `t` with the minimum ISR 2.
@@ -16,7 +17,7 @@ fn cluster(replicas: &[u32], isr: &[u32]) -> Cluster {
 
 /// The effect on `t`, and whether it is unavoidable.
 fn harm(cluster: &Cluster, broker: u32) -> Option<(StopEffect, bool)> {
-    let found = cluster.state.forecast_stop(&[id(broker)].into(), &BTreeSet::new());
+    let found = Forecast::of(&cluster.state, &[id(broker)].into(), &BTreeSet::new());
     found.partitions.first().map(|it| (it.effect, it.unavoidable))
 }
 
@@ -39,9 +40,9 @@ fn a_move_may_end_just_before_the_stop() {
 #[test]
 fn a_replica_that_a_move_adds_raises_the_effective_minimum() {
     let mut cluster = cluster(&[1], &[1]);
-    assert_eq!(cluster.state.below_min_isr_count(), 0);
+    assert_eq!(cluster.state.min_isr().below_count(), 0);
     cluster.reassign("t", Some(&[2])).unwrap();
-    assert_eq!(cluster.state.below_min_isr_count(), 1);
+    assert_eq!(cluster.state.min_isr().below_count(), 1);
     assert_eq!(harm(&cluster, 1), Some((Offline, false)));
 }
 
@@ -49,7 +50,7 @@ fn a_replica_that_a_move_adds_raises_the_effective_minimum() {
 fn a_cut_list_has_the_true_totals_and_the_avoidable_partitions() {
     let mut cluster = cluster(&[1, 2, 3, 4], &[1, 2, 3]);
     cluster.topic("a", &[&[1, 2][..]; 150]);
-    let found = cluster.state.forecast_stop(&[id(1), id(2)].into(), &BTreeSet::new());
+    let found = Forecast::of(&cluster.state, &[id(1), id(2)].into(), &BTreeSet::new());
     assert_eq!((found.offline, found.below_min_isr, found.unavoidable), (150, 1, 150));
     assert_eq!((found.partitions.len(), found.partitions[0].topic.as_str()), (100, "t"));
 }

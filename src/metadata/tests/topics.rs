@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::{
-    Audience, CreatePartitions, DeleteTopic, Deleted, DeletedPartition, DeletedTopic, limits,
+    Audience, Changes, CreatePartitions, DeleteTopic, Deleted, DeletedPartition, DeletedTopic,
+    limits,
 };
 
 fn counts(partitions: u32, replication_factor: u16) -> Layout {
@@ -97,7 +98,7 @@ fn a_deleted_topic_loses_its_partitions_and_stays_in_diffs_for_ten_minutes() {
     assert_eq!((cluster.state.topic_count(), cluster.state.partition_count()), (1, 1));
 
     let now = cluster.state.last_change();
-    let changes = cluster.state.changes_since(now, before, Audience::Client).unwrap();
+    let changes = Changes::since(&cluster.state, now, before, Audience::Client).unwrap();
     let partition =
         |n| Deleted::Partition(DeletedPartition { topic: topic("t"), partition_id: nth(n) });
     let deleted = Deleted::Topic(DeletedTopic { uuid: topic("t"), name: "t".parse().unwrap() });
@@ -106,15 +107,15 @@ fn a_deleted_topic_loses_its_partitions_and_stays_in_diffs_for_ten_minutes() {
 
     // The new topic `v` gets the number of the deleted topic, and the slots of its partitions.
     cluster.create("v", counts(3, 1)).unwrap();
-    let changes = cluster.state.changes_since(now, before, Audience::Client).unwrap();
+    let changes = Changes::since(&cluster.state, now, before, Audience::Client).unwrap();
     assert_eq!((changes.deleted.len(), changes.upserted.len()), (3, 4));
 
     cluster.clock += u64::try_from(limits::HISTORY_WINDOW.as_micros()).unwrap();
     let late = cluster.state.last_change();
     (0..2).for_each(|n| drop(cluster.create(&format!("w{n}"), counts(1, 1)).unwrap()));
     let now = cluster.state.last_change();
-    assert!(cluster.state.changes_since(now, late, Audience::Client).is_none());
+    assert!(Changes::since(&cluster.state, now, late, Audience::Client).is_none());
     let recent = Timestamp::from_micros(now.micros() - 1);
-    let changes = cluster.state.changes_since(now, recent, Audience::Client).unwrap();
+    let changes = Changes::since(&cluster.state, now, recent, Audience::Client).unwrap();
     assert!(changes.deleted.is_empty());
 }

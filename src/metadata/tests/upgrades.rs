@@ -4,11 +4,12 @@ use yakt_base::codec::encode_versioned;
 use yakt_base::machine::{IdempotencyKey, Proposal, Replicated};
 
 use super::*;
+use crate::migrate::rules::Rules;
 use crate::{DeleteTopic, HistoryQuery, Outcome, Rejection};
 
 /// The action and the values of each entry in the history of `state`.
 fn history(state: &State) -> Vec<String> {
-    let entries = state.history_page(&HistoryQuery::default(), true).unwrap().entries;
+    let entries = state.history().page(&HistoryQuery::default(), true).unwrap().entries;
     let values = entries.iter().flat_map(|entry| entry.changes.iter().map(move |it| (entry, it)));
     values
         .map(|(entry, it)| format!("{} {} {:?} {:?}", entry.action, it.field, it.before, it.after))
@@ -30,8 +31,9 @@ fn the_history_records_an_upgrade_from_version_5_on() {
 #[test]
 fn an_upgrade_gives_no_epoch_to_a_shadow_without_records() {
     let mut shadow = State::shadow_of("MkU3OEVBNTcwNTJENDM2Qg", Timestamp::ZERO);
-    (shadow.rules.0, shadow.term) = (4, 3);
-    shadow.adopt_rules(Timestamp::ZERO, 5);
+    shadow.replace_rules(Rules(4));
+    shadow.note_command_term(3);
+    shadow.upgrade_to(Timestamp::ZERO, 5);
     assert!(shadow.kafka().is_some_and(|kafka| !kafka.epochs.are_kept()));
 }
 

@@ -5,7 +5,7 @@ use super::*;
 use crate::BrokerStatus::{Alive, Closed, Fenced, Unfenced};
 use crate::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, DeleteTopic, RegisterBrokerRecord,
-    UpdateFeature,
+    UpdateFeature, Vacancy,
 };
 
 fn broker(cluster: &Cluster, number: u32) -> RegisterBrokerRecord {
@@ -211,8 +211,9 @@ fn a_leaderless_partition_is_a_candidate_once_its_topic_allows_it() {
         cluster.alter(name, &[1]).unwrap();
     }
     cluster.set(1, Fenced);
-    let found =
-        |cluster: &Cluster| cluster.state.unclean_candidates().flatten().collect::<Vec<_>>();
+    let found = |cluster: &Cluster| {
+        Vacancy::unclean_candidates(&cluster.state).flatten().collect::<Vec<_>>()
+    };
     assert_eq!(found(&cluster), []);
     let name = "unclean.leader.election.enable".parse().unwrap();
     let changes =

@@ -3,7 +3,6 @@
 mod broker;
 mod cluster_id;
 mod config_resource;
-mod feature_names;
 mod id;
 mod limited;
 mod session;
@@ -13,7 +12,6 @@ mod text;
 pub use self::broker::{BrokerRef, BrokerStatus};
 pub use self::cluster_id::KafkaClusterId;
 pub use self::config_resource::{ConfigResource, ResourceName, ResourceType};
-pub use self::feature_names::{ELR_VERSION, METADATA_VERSION};
 pub use self::id::{
     BrokerId, Epoch, LeaderEpoch, PartitionEpoch, PartitionId, ProducerId, RecordOffset,
 };

@@ -2,9 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use yakt_base::machine::Timestamp;
-
-use crate::{BrokerId, PartitionKey, PartitionRecord, RackId, Stamped, State};
+use crate::{BrokerId, PartitionKey, RackId, State};
 
 /// The named racks of the registered brokers. Nothing is known about a broker without one.
 pub struct Racks<'a> {
@@ -15,7 +13,7 @@ pub struct Racks<'a> {
     open: BTreeSet<usize>,
 }
 
-impl Racks<'_> {
+impl<'a> Racks<'a> {
     pub fn has_rack(&self, id: BrokerId) -> bool {
         self.of.contains_key(&id)
     }
@@ -27,6 +25,16 @@ impl Racks<'_> {
         racks().enumerate().any(is_shared)
             && racks().all(|rack| rack.is_some())
             && self.open.iter().any(|open| racks().all(|rack| rack != Some(open)))
+    }
+
+    pub fn of(state: &'a State) -> Self {
+        let named =
+            || state.brokers().map(|it| &it.fields).filter(|it| !it.rack_id.as_str().is_empty());
+        let names = Vec::from_iter(named().map(|it| &it.rack_id).collect::<BTreeSet<_>>());
+        let place = |rack: &RackId| names.partition_point(|name| *name < rack);
+        let of: BTreeMap<_, _> = named().map(|it| (it.broker_id, place(&it.rack_id))).collect();
+        let open = of.iter().filter(|(id, _)| state.takes_replicas(**id)).map(|it| *it.1).collect();
+        Racks { names, of, open }
     }
 }
 
@@ -50,34 +58,24 @@ pub struct Census {
     pub crowded: usize,
 }
 
-impl State {
-    pub fn racks(&self) -> Racks<'_> {
-        let named =
-            || self.brokers().map(|it| &it.fields).filter(|it| !it.rack_id.as_str().is_empty());
-        let names = Vec::from_iter(named().map(|it| &it.rack_id).collect::<BTreeSet<_>>());
-        let place = |rack: &RackId| names.partition_point(|name| *name < rack);
-        let of: BTreeMap<_, _> = named().map(|it| (it.broker_id, place(&it.rack_id))).collect();
-        let open = of.iter().filter(|(id, _)| self.takes_replicas(**id)).map(|it| *it.1).collect();
-        Racks { names, of, open }
-    }
-
+impl Census {
     /// Costs O(partitions), unless all replicas are in sync and the brokers have at most one rack.
-    pub fn census(&self) -> Census {
+    pub fn of(state: &State) -> Census {
         let (racks, troubles, mut census) =
-            (self.racks(), self.partition_troubles(), Census::default());
+            (Racks::of(state), state.partition_troubles(), Census::default());
         if racks.names.len() < 2 && troubles.offline + troubles.under_replicated == 0 {
             return census;
         }
         let mut staying = Vec::new();
-        for (slot, row) in self.partitions.iter() {
+        for (slot, row) in state.partition_table().iter() {
             let lists = row.lists();
             staying.clear();
             staying.extend(lists.all.iter().filter(|id| !lists.removing.contains(id)));
             for id in staying.iter().filter(|id| lists.leader.is_none() || !lists.isr.contains(id))
             {
-                if !self.brokers.is_active(*id) {
+                if !state.broker_table().is_active(*id) {
                     *census.down.entry(*id).or_default() += 1;
-                } else if !self.is_online(row, *id) {
+                } else if !state.is_online(row, *id) {
                     *census.failed.entry(*id).or_default() += 1;
                 }
             }
@@ -88,32 +86,12 @@ impl State {
             let rack = racks.of[&staying[0]];
             if staying.iter().all(|id| racks.of[id] == rack) {
                 let none =
-                    || OneRack { count: 0, first: self.key_of(slot), brokers: BTreeSet::new() };
+                    || OneRack { count: 0, first: state.key_of(slot), brokers: BTreeSet::new() };
                 let found = census.one_rack.entry(racks.names[rack].clone()).or_insert_with(none);
                 found.count += 1;
                 found.brokers.extend(&staying);
             }
         }
         census
-    }
-
-    /// The partitions that have changed after `since`, or have an active replica outside the ISR.
-    /// Only for them may a report of that time lack bytes. Costs O(partitions).
-    pub fn unsettled_partitions(
-        &self,
-        since: Timestamp,
-    ) -> impl Iterator<Item = Stamped<PartitionRecord>> {
-        let unsettled = self.partitions.iter().filter(move |(_, row)| {
-            let lists = row.lists();
-            let is_behind = |id: &BrokerId| !lists.isr.contains(id) && self.brokers.is_active(*id);
-            row.stamp() > since || lists.all.iter().any(is_behind)
-        });
-        unsettled.map(|(slot, _)| self.partition_in(slot))
-    }
-
-    /// Whether the replica of `broker` is in a failed directory.
-    pub fn has_failed(&self, (topic, id): &PartitionKey, broker: BrokerId) -> bool {
-        let slot = self.topics.number(topic).and_then(|it| self.partitions.slot(it, *id));
-        slot.is_some_and(|slot| !self.is_online(self.partitions.row(slot), broker))
     }
 }

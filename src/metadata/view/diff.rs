@@ -96,91 +96,34 @@ pub struct DeletedPartition {
     pub partition_id: PartitionId,
 }
 
-impl State {
+impl Changes {
     /// The changes after `offset`. `None` if `offset` is more than [`HISTORY_WINDOW`] before the
     /// cluster time `now`, or if too many topics were deleted since `offset`. Costs O(changes).
-    pub fn changes_since(
-        &self,
+    pub fn since(
+        state: &State,
         now: Timestamp,
         offset: Timestamp,
         audience: Audience,
     ) -> Option<Changes> {
-        let Diff { upserted, deleted } = self.diff_since(now, offset, audience)?;
+        let Diff { upserted, deleted } = Diff::since(state, now, offset, audience)?;
         let mut upserted: Vec<_> = upserted.into_iter().flat_map(|(_, records)| records).collect();
         // The sort is stable: records of one command stay in the order of their kinds.
         upserted.sort_by_key(Record::timestamp);
         let deleted = deleted.into_iter().flat_map(|(_, deleted)| deleted).collect();
         Some(Changes { upserted, deleted })
     }
+}
 
-    /// Like [`changes_since`](Self::changes_since), but returns iterators.
-    pub fn diff_since(
-        &self,
-        now: Timestamp,
-        offset: Timestamp,
-        audience: Audience,
-    ) -> Option<Diff> {
-        if now.saturating_since(offset) > HISTORY_WINDOW || offset < self.topics.removed_since() {
-            return None;
-        }
-        let brokers = self.brokers.changed_since(offset).cloned();
-        let (closed, live): (Vec<_>, Vec<_>) = brokers.partition(|b| b.fields.is_closed());
-        let topics: Vec<_> = self.topics.created_since(offset).cloned().collect();
-        let partitions = self.clone().latest_records(self.partitions.changes_since(offset));
-        let mut diff = Diff { upserted: Vec::new(), deleted: Vec::new() };
-        diff.upsert::<RegisterBrokerRecord>(live.into_iter().map(Record::from));
-        diff.upsert::<TopicRecord>(topics.into_iter().map(Record::from));
-        diff.upsert::<PartitionRecord>(partitions);
-        if audience == Audience::Broker {
-            self.add_settings(&mut diff, offset);
-        }
-        let removed = self.topics.removed().iter().rev();
-        let removed = removed.take_while(|topic| topic.timestamp > offset).cloned();
-        let removed: Vec<_> = removed.collect();
-        diff.delete::<RegisterBrokerRecord>(
-            closed.into_iter().map(|broker| deleted_broker(&broker)),
-        );
-        diff.delete::<TopicRecord>(
-            removed.clone().into_iter().rev().map(|topic| deleted_topic(&topic)),
-        );
-        diff.delete::<PartitionRecord>(
-            removed.into_iter().rev().flat_map(|topic| deleted_partitions(&topic)),
-        );
-        Some(diff)
-    }
-
-    /// Whether more records may follow `offset` than this node keeps. A diff may then have to pass
-    /// millions of changes.
-    pub fn is_far_past(&self, offset: Timestamp) -> bool {
-        let (entries, watched) = (self.log.entries(), self.log.watched());
-        let first = entries.get(entries.len() - watched).map_or(self.last_change(), |it| it.0);
-        self.next_offset().get() > watched as u64 && first > offset
-    }
-
-    /// Adds the changes that only brokers see.
-    fn add_settings(&self, diff: &mut Diff, offset: Timestamp) {
-        let producers: Vec<_> = self.producers.registered_since(offset).cloned().collect();
-        let block = self.producers.block().filter(|block| block.timestamp > offset).cloned();
-        let configs: Vec<_> = self.configs.changed_since(offset).cloned().collect();
-        let features = self.features.all().filter(|feature| feature.timestamp > offset);
-        let features: Vec<_> = features.cloned().collect();
-        diff.upsert::<ProducerIdsRecord>(producers.into_iter().map(Record::from));
-        diff.upsert::<ProducerIdBlockRecord>(block.into_iter().map(Record::from));
-        diff.upsert::<ConfigRecord>(configs.into_iter().map(Record::from));
-        diff.upsert::<FeatureLevelRecord>(features.into_iter().map(Record::from));
-    }
-
-    /// The partition record for each entry of `changes`, in order. Skips an entry if its partition
-    /// has since changed again or been deleted.
-    fn latest_records(
-        self,
-        changes: Vector<RecentChange<Slot>>,
-    ) -> impl Iterator<Item = Record> + Send + Sync + 'static {
-        changes.into_iter().filter_map(move |change| {
-            let is_latest = self.partitions.is_latest(&change);
-            is_latest.then(|| self.polled_partition_in(change.1).into())
-        })
-    }
+/// The partition record for each entry of `changes`, in order. Skips an entry if its partition
+/// has since changed again or been deleted.
+fn latest_records(
+    state: State,
+    changes: Vector<RecentChange<Slot>>,
+) -> impl Iterator<Item = Record> + Send + Sync + 'static {
+    changes.into_iter().filter_map(move |change| {
+        let is_latest = state.partition_table().is_latest(&change);
+        is_latest.then(|| state.polled_partition_in(change.1).into())
+    })
 }
 
 impl Diff {
@@ -206,6 +149,58 @@ impl Diff {
         if deleted.peek().is_some() {
             self.deleted.push((R::NAME, Box::new(deleted)));
         }
+    }
+
+    /// Like [`Changes::since`], but returns iterators.
+    pub fn since(
+        state: &State,
+        now: Timestamp,
+        offset: Timestamp,
+        audience: Audience,
+    ) -> Option<Diff> {
+        if now.saturating_since(offset) > HISTORY_WINDOW
+            || offset < state.topic_table().removed_since()
+        {
+            return None;
+        }
+        let brokers = state.broker_table().changed_since(offset).cloned();
+        let (closed, live): (Vec<_>, Vec<_>) = brokers.partition(|b| b.fields.is_closed());
+        let topics: Vec<_> = state.topic_table().created_since(offset).cloned().collect();
+        let partitions =
+            latest_records(state.clone(), state.partition_table().changes_since(offset));
+        let mut diff = Diff { upserted: Vec::new(), deleted: Vec::new() };
+        diff.upsert::<RegisterBrokerRecord>(live.into_iter().map(Record::from));
+        diff.upsert::<TopicRecord>(topics.into_iter().map(Record::from));
+        diff.upsert::<PartitionRecord>(partitions);
+        if audience == Audience::Broker {
+            diff.add_settings(state, offset);
+        }
+        let removed = state.topic_table().removed().iter().rev();
+        let removed = removed.take_while(|topic| topic.timestamp > offset).cloned();
+        let removed: Vec<_> = removed.collect();
+        diff.delete::<RegisterBrokerRecord>(
+            closed.into_iter().map(|broker| deleted_broker(&broker)),
+        );
+        diff.delete::<TopicRecord>(
+            removed.clone().into_iter().rev().map(|topic| deleted_topic(&topic)),
+        );
+        diff.delete::<PartitionRecord>(
+            removed.into_iter().rev().flat_map(|topic| deleted_partitions(&topic)),
+        );
+        Some(diff)
+    }
+
+    /// Adds the changes that only brokers see.
+    fn add_settings(&mut self, state: &State, offset: Timestamp) {
+        let producers: Vec<_> = state.producer_table().registered_since(offset).cloned().collect();
+        let block = state.producer_id_block().filter(|block| block.timestamp > offset).cloned();
+        let configs: Vec<_> = state.config_table().changed_since(offset).cloned().collect();
+        let features = state.features().filter(|feature| feature.timestamp > offset);
+        let features: Vec<_> = features.cloned().collect();
+        self.upsert::<ProducerIdsRecord>(producers.into_iter().map(Record::from));
+        self.upsert::<ProducerIdBlockRecord>(block.into_iter().map(Record::from));
+        self.upsert::<ConfigRecord>(configs.into_iter().map(Record::from));
+        self.upsert::<FeatureLevelRecord>(features.into_iter().map(Record::from));
     }
 }
 

@@ -7,8 +7,7 @@ use utoipa::ToSchema;
 use yakt_base::machine::Timestamp;
 use yakt_base::quote::shortened;
 
-use crate::State;
-use crate::state::history::{Action, Event, Head, Kind};
+use crate::state::history::{Action, Event, Head, History, Kind};
 
 /// The entries that a reader wants. Each filter that is set must match.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -179,18 +178,14 @@ fn entry(event: &Event, routine: bool, is_admin: bool) -> Option<HistoryEntry> {
     })
 }
 
-impl State {
+impl History {
     /// The newest entries that match `query`. Only an admin sees callers, and the entries about
     /// ACLs, users, quotas and tokens. A filter may read the whole history, which takes milliseconds.
     ///
     /// # Errors
     ///
     /// When the query has an unknown kind or action, or a limit out of range.
-    pub fn history_page(
-        &self,
-        query: &HistoryQuery,
-        is_admin: bool,
-    ) -> Result<HistoryPage, String> {
+    pub fn page(&self, query: &HistoryQuery, is_admin: bool) -> Result<HistoryPage, String> {
         let filter = Filter::new(query, is_admin)?;
         let limit = query.limit.unwrap_or(HistoryQuery::LIMIT_DEFAULT);
         if !(1..=HistoryQuery::LIMIT_MAX).contains(&limit) {
@@ -204,7 +199,7 @@ impl State {
         // A reader who names an action wants it, even if it is routine.
         let wants_routine = query.routine || query.action.is_some();
         let (mut found, mut complete_since) = (Vec::new(), None);
-        for (ring, is_routine) in self.history.rings().filter(|it| wants_routine || !it.1) {
+        for (ring, is_routine) in self.rings().filter(|it| wants_routine || !it.1) {
             let events = ring.before(end).take_while(|it| Some(it.stamp) >= first);
             found.extend(
                 events.filter(|it| filter.admits(it)).take(limit + 1).map(|it| (it, is_routine)),

@@ -34,21 +34,14 @@ pub enum Audience {
 /// records.
 #[derive(Clone, Copy, Debug)]
 pub struct Image<'a> {
-    state: &'a State,
-    kind: SnapshotKind,
-    audience: Audience,
+    pub(super) state: &'a State,
+    pub(super) kind: SnapshotKind,
+    pub(super) audience: Audience,
 }
 
 /// An iterator over the records of one kind. It owns its contents, so commands can be applied while
 /// it is read.
 pub type Records = Box<dyn Iterator<Item = Record> + Send + Sync>;
-
-impl State {
-    /// A snapshot of one of the two kinds.
-    pub const fn image(&self, kind: SnapshotKind, audience: Audience) -> Image<'_> {
-        Image { state: self, kind, audience }
-    }
-}
 
 /// A list of records, and its name.
 fn list<R: Fields>(
@@ -68,30 +61,31 @@ impl Image<'_> {
     pub fn lists(&self) -> Vec<(&'static str, Records)> {
         let Self { state, kind, audience } = *self;
         let is_complete = kind == SnapshotKind::Complete;
-        let latest = state.brokers.by_id().clone().into_iter().map(|(_, broker)| broker);
+        let latest = state.broker_table().by_id().clone().into_iter().map(|(_, broker)| broker);
         let latest = latest.filter(move |broker| is_complete || !broker.fields.is_closed());
-        let former = if is_complete { state.brokers.former().clone() } else { OrdMap::new() };
+        let former =
+            if is_complete { state.broker_table().former().clone() } else { OrdMap::new() };
         let brokers = latest.chain(former.into_iter().map(|(_, broker)| broker));
-        let topics = || state.topics.by_uuid().clone().into_iter().map(|(_, number)| number);
+        let topics = || state.topic_table().by_uuid().clone().into_iter().map(|(_, number)| number);
         let (frozen, own) = (state.clone(), Arc::new(state.clone()));
         let slots = topics().flat_map(move |topic| slots_of(Arc::clone(&own), topic));
         let named = state.clone();
         let mut lists = vec![
             list::<RegisterBrokerRecord>(brokers.map(Record::from)),
             list::<TopicRecord>(
-                topics().map(move |number| Record::from(named.topics[number].clone())),
+                topics().map(move |number| Record::from(named.topic_table()[number].clone())),
             ),
             list::<PartitionRecord>(
                 slots.map(move |slot| Record::from(frozen.polled_partition_in(slot))),
             ),
         ];
         if audience == Audience::Broker {
-            let producers = state.producers.by_id().clone().into_iter();
+            let producers = state.producer_table().by_id().clone().into_iter();
             lists.push(list::<ProducerIdsRecord>(
                 producers.map(|(_, producer)| Record::from(producer)),
             ));
             if is_complete {
-                let changes = state.brokers.changes().clone().into_iter();
+                let changes = state.broker_table().changes().clone().into_iter();
                 lists.push(list::<RegistrationChangeBrokerRecord>(changes.map(Record::from)));
             }
             self.add_settings(&mut lists);
@@ -101,8 +95,9 @@ impl Image<'_> {
 
     /// Adds the lists of the newer kinds of records, if they are not empty.
     fn add_settings(&self, lists: &mut Vec<(&'static str, Records)>) {
-        let block = self.state.producers.block().cloned();
-        let configs = self.state.configs.shared().filter(|config| config.fields.value.is_some());
+        let block = self.state.producer_table().block().cloned();
+        let configs =
+            self.state.config_table().shared().filter(|config| config.fields.value.is_some());
         let features: Vec<_> = self.state.features().cloned().collect();
         if block.is_some() {
             lists.push(list::<ProducerIdBlockRecord>(block.into_iter().map(Record::from)));
@@ -121,7 +116,7 @@ impl Image<'_> {
 fn slots_of(state: Arc<State>, topic: TopicNumber) -> impl Iterator<Item = Slot> {
     let mut next = Some(PartitionId::MIN);
     let groups = std::iter::from_fn(move || {
-        let mut slots = state.partitions.of_topic(topic, next?);
+        let mut slots = state.partition_table().of_topic(topic, next?);
         let count = if buggify!("an image copies one slot at a time") { 1 } else { SLOTS_IN_GROUP };
         let group: Vec<_> = slots.by_ref().take(count).map(|(_, slot)| slot).collect();
         next = slots.next().map(|(id, _)| id);

@@ -5,23 +5,21 @@
 //!
 //! [`State`]: super::State
 
-mod batches;
 mod census;
 mod diff;
 pub(super) mod history;
 mod image;
-mod kafka;
-mod objects;
 mod partition_list;
+mod records;
 mod stop;
 mod vacancy;
 
-pub use self::batches::Batch;
 pub use self::census::{Census, Racks};
 pub use self::diff::{
     Changes, Deleted, DeletedBroker, DeletedPartition, DeletedTopic, Deletions, Diff,
 };
 pub use self::image::{Audience, Image, Records};
-pub use self::partition_list::PartitionHealth;
+pub use self::partition_list::{ListedPartition, PartitionHealth};
+pub use self::records::Batch;
 pub use self::stop::{EndangeredPartition, Forecast, StopEffect};
 pub use self::vacancy::{Mandate, Vacancy};

@@ -47,40 +47,32 @@ pub struct ListedPartition<'a> {
     pub record: Option<Stamped<PartitionRecord>>,
 }
 
-impl State {
+impl<'a> ListedPartition<'a> {
     /// The partitions of the topics whose names begin with `prefix`, sorted by topic name and
     /// partition number. `after` is an exclusive cursor: a topic name and a partition number.
-    /// Partitions that do not match `health` are yielded without a record.
-    pub fn partitions_after<'a>(
-        &'a self,
-        after: Option<(&'a str, PartitionId)>,
-        prefix: &'a str,
-        health: Option<PartitionHealth>,
-    ) -> impl Iterator<Item = ListedPartition<'a>> {
-        self.selected_partitions(after, prefix, health, false)
-    }
-
-    /// Like [`partitions_after`](Self::partitions_after), with a further filter.
-    pub fn selected_partitions<'a>(
-        &'a self,
+    /// Partitions that do not match the filters are yielded without a record.
+    pub fn after(
+        state: &'a State,
         after: Option<(&'a str, PartitionId)>,
         prefix: &'a str,
         health: Option<PartitionHealth>,
         only_below_min_isr: bool,
-    ) -> impl Iterator<Item = ListedPartition<'a>> {
+    ) -> impl Iterator<Item = Self> {
         let first = after.map_or(prefix, |(name, _)| name.max(prefix));
-        let names =
-            self.topics.by_name().range::<_, str>((Bound::Included(first), Bound::Unbounded));
+        let names = state
+            .topic_table()
+            .by_name()
+            .range::<_, str>((Bound::Included(first), Bound::Unbounded));
         let names = names.take_while(move |(name, _)| name.as_str().starts_with(prefix));
         names.flat_map(move |(name, number)| {
             let last = after.filter(|(last, _)| *last == name.as_str()).map(|(_, id)| id);
-            let slots = self.partitions.of_topic(*number, last.unwrap_or(PartitionId::MIN));
+            let slots = state.partition_table().of_topic(*number, last.unwrap_or(PartitionId::MIN));
             slots.filter(move |(id, _)| Some(*id) != last).map(move |(id, slot)| {
-                let row = self.partitions.row(slot);
+                let row = state.partition_table().row(slot);
                 let record = health.is_none_or(|health| health == PartitionHealth::of(row))
-                    && (!only_below_min_isr || self.is_row_below_min_isr(row));
-                let record = record.then(|| self.partition_in(slot));
-                ListedPartition { topic: &self.topics[*number], id, record }
+                    && (!only_below_min_isr || state.min_isr().is_below(row));
+                let record = record.then(|| state.partition_in(slot));
+                ListedPartition { topic: &state.topic_table()[*number], id, record }
             })
         })
     }

@@ -89,32 +89,32 @@ struct Search<'a> {
     found: Forecast,
 }
 
-impl State {
+impl Forecast {
     /// The effects of stopping the brokers `named`, if the `silent` ones are dead. Reads each partition
     /// that is in sync on a named broker, or that is being moved.
-    pub fn forecast_stop(
-        &self,
-        named: &BTreeSet<BrokerId>,
-        silent: &BTreeSet<BrokerId>,
-    ) -> Forecast {
+    pub fn of(state: &State, named: &BTreeSet<BrokerId>, silent: &BTreeSet<BrokerId>) -> Forecast {
         let running: BTreeSet<_> =
-            named.iter().copied().filter(|id| self.brokers.is_active(*id)).collect();
+            named.iter().copied().filter(|id| state.broker_table().is_active(*id)).collect();
         let mut search = Search {
-            state: self,
+            state,
             named,
             running: running.clone(),
             absent: named | silent,
-            minimums: self
-                .brokers
+            minimums: state
+                .broker_table()
                 .by_id()
                 .keys()
-                .map(|id| (*id, self.broker_min_isr(*id)))
+                .map(|id| (*id, state.min_isr().of_broker(*id)))
                 .collect(),
             listed: BTreeMap::new(),
             found: Forecast::default(),
         };
         for id in &running {
-            for row in self.partitions.in_sync(*id, Slot::MIN).map(|it| self.partitions.row(it)) {
+            for row in state
+                .partition_table()
+                .in_sync(*id, Slot::MIN)
+                .map(|it| state.partition_table().row(it))
+            {
                 let lists = row.lists();
                 let is_first = lists.isr.iter().find(|it| running.contains(it)) == Some(id);
                 if is_first && !lists.is_reassigned() {
@@ -122,7 +122,10 @@ impl State {
                 }
             }
         }
-        self.partitions.reassigned().for_each(|it| search.examine_move(self.partitions.row(it)));
+        state
+            .partition_table()
+            .reassigned()
+            .for_each(|it| search.examine_move(state.partition_table().row(it)));
         let kinds = search.listed.into_values().flat_map(|mut all| {
             all.sort_by(|a, b| (&a.topic, a.partition_id).cmp(&(&b.topic, b.partition_id)));
             all
@@ -160,7 +163,7 @@ impl Search<'_> {
 
     /// `target` contains the replicas that stay. `later_isr` is the ISR at the end of a move.
     fn examine(&mut self, row: &Row, target: &[BrokerId], later_isr: &[BrokerId]) {
-        let (lists, own) = (row.lists(), self.state.topic_min_isr(row.topic()));
+        let (lists, own) = (row.lists(), self.state.min_isr().of_topic(row.topic()));
         let later = Stage { replicas: target.len(), isr: later_isr, own };
         let stages = [later, Stage { replicas: lists.all.len(), isr: &lists.isr, own }];
         let is_concerned = |it: &Stage<'_>| {
@@ -181,7 +184,7 @@ impl Search<'_> {
         let listed = self.listed.entry((unavoidable, !is_offline)).or_default();
         if listed.len() < LISTED_MAX {
             listed.push(EndangeredPartition {
-                topic: self.state.topics[row.topic()].fields.name.clone(),
+                topic: self.state.topic_table()[row.topic()].fields.name.clone(),
                 partition_id: row.partition_id(),
                 effect,
                 replicas: lists.all.to_vec(),

@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 
 use yakt_base::machine::Timestamp;
 
-use crate::migrate::rules::Rule;
 use crate::state::{LeadClaim, Row, Slot, Standing, State, TopicEntry};
-use crate::{BrokerId, ElectionRule, PartitionId, Revival, Uuid};
+use crate::{BrokerId, ElectionRule, PartitionId, PartitionRepair, Uuid};
 
 /// The reason why the controller elects by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,31 +60,24 @@ impl Vacancy {
         })
     }
 
-    pub fn led_by(&self, leader: BrokerId) -> Revival {
+    pub fn led_by(&self, leader: BrokerId) -> PartitionRepair {
         let ((topic, partition_id), partition_epoch) = (self.key(), self.row.partition_epoch());
-        Revival { topic, partition_id, partition_epoch, leader, replicas: None }
-    }
-}
-
-impl State {
-    /// Whether the elections that may lose messages wait for the command that names their winners.
-    pub(crate) const fn compares_logs(&self) -> bool {
-        self.kafka.is_some() && self.rules.has(Rule::ComparedLogs)
+        PartitionRepair { topic, partition_id, partition_epoch, leader, replicas: None }
     }
 
     /// `None` if the partition is unknown, or has a leader.
-    pub fn vacancy(&self, topic: &Uuid, id: PartitionId) -> Option<Vacancy> {
-        self.vacancy_in(self.partitions.slot(self.topics.number(topic)?, id)?)
+    pub fn of(state: &State, topic: &Uuid, id: PartitionId) -> Option<Self> {
+        Self::in_slot(state, state.slot_of(topic, id)?)
     }
 
-    pub(crate) fn vacancy_in(&self, slot: Slot) -> Option<Vacancy> {
-        let row = self.partitions.row(slot);
+    pub(crate) fn in_slot(state: &State, slot: Slot) -> Option<Self> {
+        let row = state.partition_table().row(slot);
         let lists = Some(row.lists()).filter(|it| it.leader.is_none())?;
-        let runs = |id: &BrokerId| self.can_lead(row, *id) && !self.is_awaited(*id);
-        let claim = |id: &BrokerId| self.partitions.marks.of(slot, *id).claim;
+        let runs = |id: &BrokerId| state.can_lead(row, *id) && !state.is_awaited(*id);
+        let claim = |id: &BrokerId| state.partition_table().marks.of(slot, *id).claim;
         let is_disputed = |id: &BrokerId| claim(id) == Some(LeadClaim::Disputed);
-        let standing = |id: &BrokerId| self.partitions.full_isrs.of(slot, *id);
-        let is_displaced = |id: &BrokerId| self.partitions.marks.of(slot, *id).is_displaced;
+        let standing = |id: &BrokerId| state.partition_table().full_isrs.of(slot, *id);
+        let is_displaced = |id: &BrokerId| state.partition_table().marks.of(slot, *id).is_displaced;
         let has = |id: &BrokerId, wanted| standing(id) == Some(wanted) && !is_displaced(id);
         let last = lists
             .last_leader
@@ -97,16 +89,15 @@ impl State {
                 !has(id, Standing::Intact),
                 last != Some(*id),
                 !has(id, Standing::Crashed),
-                self.rank(row, *id),
+                state.rank(row, *id),
             )
         });
         let marked = lists.all.iter().copied().filter(|id| claim(id).is_some());
-        let is_live =
-            |id: &BrokerId| self.brokers.latest(*id).is_some_and(|it| !it.fields.is_closed());
+        let is_live = |id: &BrokerId| state.broker_table().is_live(*id);
         let awaited: Vec<_> = absent
             .iter()
             .copied()
-            .filter(|id| is_disputed(id) && (is_live(id) || self.is_returning(*id)))
+            .filter(|id| is_disputed(id) && (is_live(id) || state.is_returning(*id)))
             .collect();
         // An amended registration can bring the directory of such a replica back, and elects nobody.
         if candidates.iter().any(|id| row.is_complete(*id)) {
@@ -120,7 +111,7 @@ impl State {
         let is_member = |id: &BrokerId| {
             (standing(id).is_some() || last == Some(*id))
                 && is_live(id)
-                && self.is_online(row, *id)
+                && state.is_online(row, *id)
                 && (!is_displaced(id) || claim(id).is_some())
         };
         let missed: Vec<_> = absent
@@ -129,37 +120,37 @@ impl State {
             .filter(|id| is_trusted(id) || (is_member(id) && intact.is_empty()))
             .collect();
         let is_settled =
-            self.keeps_findings() && missed.is_empty() && !candidates.iter().any(is_trusted);
+            state.keeps_findings() && missed.is_empty() && !candidates.iter().any(is_trusted);
         let has_crashed = |id: &BrokerId| {
             lists.last_leader == Some(*id) || has(id, Standing::Last) || has(id, Standing::Crashed)
         };
         let returns =
-            self.election_rule() == ElectionRule::Kafka && last.as_ref().is_some_and(runs);
+            state.election_rule() == ElectionRule::Kafka && last.as_ref().is_some_and(runs);
         let mandate = if candidates.is_empty() {
             None
         } else if lists.all.iter().any(is_disputed) {
             (awaited.is_empty() && candidates.iter().any(is_disputed)).then_some(Mandate::Dispute)
         } else if is_settled && !intact.is_empty() {
             Some(Mandate::IntactMember)
-        } else if returns || self.may_elect_uncleanly(row) {
+        } else if returns || state.configs_in_force().may_elect_uncleanly(row) {
             Some(Mandate::AcceptedLoss)
         } else if is_settled && candidates.iter().any(has_crashed) {
             Some(Mandate::Crash)
         } else {
             (absent.is_empty() && marked.clone().next().is_some()).then_some(Mandate::LostClaim)
         };
-        let topic = self.topics[row.topic()].clone();
+        let topic = state.topic_table()[row.topic()].clone();
         let claimants = if intact.is_empty() {
             marked.chain(lists.last_leader.or(last)).collect()
         } else {
             intact.clone()
         };
-        let brokers = lists.all.iter().filter_map(|id| self.brokers.latest(*id));
-        let arrival = self.takeover().and_then(|it| it.last_arrival);
+        let brokers = lists.all.iter().filter_map(|id| state.broker_table().latest(*id));
+        let arrival = state.takeover().and_then(|it| it.last_arrival);
         let last_change =
             brokers.map(|it| it.timestamp).chain(arrival).fold(row.stamp(), Timestamp::max);
-        let rival = awaited.iter().copied().find(|id| self.has_diverged(*id));
-        Some(Vacancy {
+        let rival = awaited.iter().copied().find(|id| state.has_diverged(*id));
+        Some(Self {
             topic,
             row: row.clone(),
             candidates,
@@ -174,26 +165,37 @@ impl State {
         })
     }
 
-    /// The undisputed offline partitions that have a running replica, among the first `max` with an
-    /// active broker.
-    pub fn waiting_partitions(&self, max: usize) -> impl Iterator<Item = Vacancy> {
-        let active = self
-            .brokers()
-            .map(|it| &it.fields)
-            .filter(|it| it.is_active() && self.keeps_findings());
-        let slots: BTreeSet<_> =
-            active.flat_map(|it| self.partitions.leaderless_of(it.broker_id)).take(max).collect();
-        let all = slots.into_iter().filter_map(|slot| self.vacancy_in(slot));
-        all.filter(|it| !it.candidates.is_empty() && !it.is_disputed)
+    /// Finds the leaderless partitions for which the controller holds an election by itself.
+    /// Yields `None` in between, like [`State::unbalanced_partitions`].
+    pub fn unclean_candidates(state: &State) -> impl Iterator<Item = Option<(Uuid, PartitionId)>> {
+        let active = state.brokers().filter(|broker| broker.fields.is_active());
+        active.map(|broker| broker.fields.broker_id).flat_map(move |id| {
+            state.partition_table().leaderless_of(id).map(move |slot| {
+                let row = state.partition_table().row(slot);
+                // A partition with several active replicas is found only through the first one.
+                let first = row.lists().all.iter().find(|id| state.can_lead(row, **id));
+                let is_due = || {
+                    if state.kafka().is_some() {
+                        Self::in_slot(state, slot).is_some_and(|it| it.mandate.is_some())
+                    } else {
+                        state.configs_in_force().may_elect_uncleanly(row)
+                    }
+                };
+                (first == Some(&id) && is_due()).then(|| state.key_of(slot))
+            })
+        })
     }
 
-    /// The number of disputed partitions, and the absent brokers for which they wait.
-    pub fn disputes(&self) -> (usize, BTreeSet<BrokerId>) {
-        let (mut count, mut last, mut awaited) = (0, None, BTreeSet::new());
-        for (slot, id) in self.disputed_replicas() {
-            count += usize::from(last.replace(slot) != Some(slot));
-            awaited.extend((!self.can_lead(self.partitions.row(slot), id)).then_some(id));
-        }
-        (count, awaited)
+    /// The undisputed offline partitions that have a running replica, among the first `max` with an
+    /// active broker.
+    pub fn waiting(state: &State, max: usize) -> impl Iterator<Item = Self> {
+        let active = state
+            .brokers()
+            .map(|it| &it.fields)
+            .filter(|it| it.is_active() && state.keeps_findings());
+        let slots = active.flat_map(|it| state.partition_table().leaderless_of(it.broker_id));
+        let slots: BTreeSet<_> = slots.take(max).collect();
+        let all = slots.into_iter().filter_map(|slot| Self::in_slot(state, slot));
+        all.filter(|it| !it.candidates.is_empty() && !it.is_disputed)
     }
 }

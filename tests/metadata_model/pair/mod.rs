@@ -11,7 +11,7 @@ use yakt::metadata::{BrokerId, Record};
 use yakt_base::codec::{decode_versioned, encode_versioned};
 use yakt_controller::kafka::inspect::{self};
 use yakt_metadata::limits::HISTORY_WINDOW;
-use yakt_metadata::{Audience, Deleted, SnapshotKind, State};
+use yakt_metadata::{Audience, Changes, Deleted, SnapshotKind, State};
 use yakt_sim_model::kafka::records::same_records;
 use yakt_sim_model::{Input, Model, placed};
 
@@ -199,7 +199,7 @@ impl Pair {
 /// Checks the diff since `offset`, the time at which `image` was taken. The diff must turn `image`
 /// into the current image, and contain only records that changed after `offset`.
 fn check_diff(state: &Metadata, offset: Timestamp, image: &Value) {
-    let Some(changes) = state.changes_since(state.last_stamp(), offset, Audience::Broker) else {
+    let Some(changes) = Changes::since(state, state.last_stamp(), offset, Audience::Broker) else {
         let age = state.last_stamp().saturating_since(offset);
         assert!(age > HISTORY_WINDOW, "no diff at an age of {age:?}");
         return;
@@ -220,7 +220,7 @@ fn check_diff(state: &Metadata, offset: Timestamp, image: &Value) {
     let current = json(state.image(SnapshotKind::Current, Audience::Broker));
     assert_eq!(patched, by_key(&current), "the diff from {offset}");
 
-    let client = state.changes_since(state.last_stamp(), offset, Audience::Client).unwrap();
+    let client = Changes::since(state, state.last_stamp(), offset, Audience::Client).unwrap();
     let mut upserted = changes.upserted.clone();
     let for_all = ["RegisterBrokerRecord", "TopicRecord", "PartitionRecord"];
     upserted.retain(|record| for_all.contains(&record.name()));

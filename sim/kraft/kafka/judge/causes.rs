@@ -46,7 +46,7 @@ pub(super) fn needs_no_request(
         // The model has checked that the rules call for an automatic election.
         Proposed::Plain(Command::InstallLeaders(it)) => {
             let is_confirmed = |it: &ChosenLeader| {
-                memory.repairs.contains(&(it.revival.topic, it.revival.partition_id.get()))
+                memory.repairs.contains(&(it.repair.topic, it.repair.partition_id.get()))
             };
             it.cause == ElectionCause::Automatic || it.choices.iter().all(is_confirmed)
         }

@@ -58,7 +58,7 @@ impl Judges {
         for record in elected {
             let choice = choices
                 .iter()
-                .find(|it| (it.revival.topic, it.revival.partition_id.get()) == key(&record));
+                .find(|it| (it.repair.topic, it.repair.partition_id.get()) == key(&record));
             let is_careful = is_automatic && model.has_safe_rule();
             let may_lose = image
                 .topics

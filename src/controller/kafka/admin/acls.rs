@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use yakt_base::codec::encoded_len;
 use yakt_base::machine::COMMAND_BYTES_MAX;
 use yakt_cluster::env::{Env, Pauses};
-use yakt_metadata::security::AclFault;
+use yakt_metadata::security::{AclFault, check_acl};
 use yakt_metadata::{Acl, Command, State};
 
 use super::AdminRequests;
@@ -42,7 +42,7 @@ fn rule(state: &State, binding: AclBinding) -> Result<Acl, Fault> {
     }
     let (is_prefix, allows) = (pattern == acl::PREFIXED, permission == acl::ALLOW);
     let rule = Acl { resource_type, name, is_prefix, principal, host, operation, allows };
-    match state.check_acl(&rule) {
+    match check_acl(state, &rule) {
         Ok(()) => Ok(rule),
         Err(fault @ AclFault::TooNew) => Err(Fault::new(code::UNSUPPORTED_VERSION, fault)),
         Err(fault) => Err(invalid(fault)),

@@ -107,7 +107,8 @@ fn described(state: &State, query: &ConfigQuery) -> Result<Vec<DescribedConfig>,
     Ok(match owner(query.kind, &query.name)? {
         KafkaResource::Cluster(topic @ ConfigResource::Topic(_)) => {
             topic_id(state, &query.name)?;
-            let configs = state.describe_configs(&topic).into_iter().flatten().map(|config| {
+            let described = state.configs_in_force().describe(&topic);
+            let configs = described.into_iter().flatten().map(|config| {
                 let value_type = (1..).zip(TYPES).find(|(_, name)| *name == config.value_type);
                 DescribedConfig {
                     name: config.name.to_owned(),
@@ -147,8 +148,8 @@ fn described(state: &State, query: &ConfigQuery) -> Result<Vec<DescribedConfig>,
                 .filter(|_| is_controller)
                 .filter_map(|it| it.broker_name);
             let defaults = names.filter_map(|name| {
-                let (value, source) =
-                    state.value_in_force(&brokers, config_definition(ResourceType::Broker, name)?);
+                let definition = config_definition(ResourceType::Broker, name)?;
+                let (value, source) = state.configs_in_force().value(&brokers, definition);
                 let is_own = state.configs_of(&brokers).any(|(own, _)| own.as_str() == name);
                 value.filter(|_| !is_own).map(|value| set(&name, &value, source_id(source)))
             });

@@ -44,7 +44,8 @@ impl Quota {
         let choices = |kind: &str, name: &str| {
             [Some((kind.to_owned(), Some(name.to_owned()))), Some((kind.to_owned(), None)), None]
         };
-        let setting = |name| Some(f64::from(u32::try_from(state.controller_number(name)?).ok()?));
+        let configs = state.configs_in_force();
+        let setting = |name| Some(f64::from(u32::try_from(configs.controller_number(name)?).ok()?));
         let seconds = setting("controller.quota.window.num")?
             * setting("controller.quota.window.size.seconds")?;
         for user in choices("user", name) {

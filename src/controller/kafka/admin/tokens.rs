@@ -33,7 +33,7 @@ const STAMP_AGE_MAX_MS: i64 = 1_000;
 
 /// The value of `setting`, or the positive `wish_ms` if that is less.
 fn limited(state: &State, setting: &str, wish_ms: i64) -> i64 {
-    let max = state.controller_number(setting).map_or(0, long);
+    let max = state.configs_in_force().controller_number(setting).map_or(0, long);
     if wish_ms > 0 { wish_ms.min(max) } else { max }
 }
 

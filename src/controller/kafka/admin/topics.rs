@@ -63,10 +63,10 @@ fn counts(state: &State, topic: &NewTopic) -> (i32, i16) {
     }
     let partitions = Some(topic.partitions).filter(|count| *count != -1);
     let replicas = Some(topic.replication_factor).filter(|count| *count != -1);
+    let configs = state.configs_in_force();
     (
-        partitions.unwrap_or_else(|| int(state.default_count("num.partitions"))),
-        replicas
-            .unwrap_or_else(|| factor(state.default_count("default.replication.factor") as usize)),
+        partitions.unwrap_or_else(|| int(configs.default_count("num.partitions"))),
+        replicas.unwrap_or_else(|| factor(configs.default_replicas())),
     )
 }
 
@@ -123,10 +123,11 @@ fn configs_in_force(state: &State, request: &CreateTopicRequest) -> Vec<CreatedC
     let in_force = |definition: &ConfigDefinition| {
         let own = request.configs.as_ref().and_then(|configs| configs.get(definition.name));
         let own = own.map(|value| (Some(value.as_str()), ConfigSource::Topic));
-        own.unwrap_or_else(|| state.value_in_force(&resource, definition))
+        own.unwrap_or_else(|| state.configs_in_force().value(&resource, definition))
     };
-    let listed =
-        state.listed_configs(ResourceType::Topic, |it| in_force(it).1 != ConfigSource::BuiltIn);
+    let listed = state
+        .configs_in_force()
+        .listed(ResourceType::Topic, |it| in_force(it).1 != ConfigSource::BuiltIn);
     let configs = listed.into_iter().map(|definition| {
         let (value, source) = in_force(definition);
         CreatedConfig {
@@ -377,7 +378,8 @@ impl<E: Env> AdminRequests<E> {
         topics.retain(|topic| seen.insert(key(topic)));
         let view = self.local.read().await;
         let found = topics.into_iter().map(|mut topic| {
-            let found = view.clone().and_then(|view| match view.state.deletes_topics() {
+            let deletes = |state: &State| state.configs_in_force().deletes_topics();
+            let found = view.clone().and_then(|view| match deletes(&view.state) {
                 false => {
                     let is_known = call.version >= DISABLED_VERSION;
                     let code = if is_known {

@@ -239,7 +239,7 @@ impl<E: Env> PhaseDriver<'_, E> {
                 seals.claim = Some(ClaimProbes { epoch, readings: BTreeMap::new() });
             }
         }
-        self.deliver(packer, |parcel| Switch::Seal { from, claim, parcel }).await
+        self.deliver(packer, |transfer| Switch::Seal { from, claim, transfer }).await
     }
 }
 

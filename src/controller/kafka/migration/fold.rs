@@ -40,7 +40,7 @@ impl Fold {
         if end.epoch < 0 || end.end > RecordOffset::MAX.get() / 2 {
             return Err(format!("no snapshot ends at offset {} of epoch {}", end.end, end.epoch));
         }
-        self.state.clear_for_snapshot(self.now, end);
+        self.state.inheritor().clear_for_snapshot(self.now, end);
         self.pending = Pending::new(self.parser.clone(), end);
         let mut reader = SnapshotReader::new(self.parser.clone());
         reader.feed(bytes, |it| self.apply(it))?;
@@ -75,6 +75,6 @@ impl Fold {
             }
             _ => {}
         }
-        self.state.inherit(self.now, record)
+        self.state.inheritor().inherit(self.now, record)
     }
 }

@@ -7,7 +7,9 @@ use yakt_base::machine::COMMAND_BYTES_MAX;
 use yakt_base::probe::buggify;
 use yakt_cluster::env::{Env, rt};
 use yakt_cluster::node::{ProposeError, Term};
-use yakt_metadata::{Command, Inherited, Parcel, Piece, Position, RejectionCode, State, Switch};
+use yakt_metadata::{
+    Command, Inherited, Piece, Position, RejectionCode, State, Switch, TransferPiece,
+};
 
 use super::calls::KafkaQuorum;
 use super::checks::MigrationChecks;
@@ -83,8 +85,8 @@ impl<E: Env> PhaseDriver<'_, E> {
 
     /// Stores the full pieces of `packer`.
     pub(super) async fn send(&self, packer: &mut Packer) -> Result<(), Halt> {
-        for parcel in packer.take_full() {
-            self.take(Switch::Receive(parcel)).await?;
+        for transfer in packer.take_full() {
+            self.take(Switch::Receive(transfer)).await?;
         }
         Ok(())
     }
@@ -93,7 +95,7 @@ impl<E: Env> PhaseDriver<'_, E> {
     pub(super) async fn deliver(
         &self,
         mut packer: Packer,
-        step: impl FnOnce(Parcel) -> Switch,
+        step: impl FnOnce(TransferPiece) -> Switch,
     ) -> Result<(), Halt> {
         self.send(&mut packer).await?;
         self.take(step(packer.close())).await
@@ -140,12 +142,12 @@ impl<E: Env> PhaseDriver<'_, E> {
     }
 }
 
-/// Cuts records into the pieces of one parcel.
+/// Cuts records into the pieces of one transfer.
 pub(super) struct Packer {
     id: u64,
     /// The number of closed pieces.
     count: usize,
-    full: Vec<Parcel>,
+    full: Vec<TransferPiece>,
     open: Vec<Inherited>,
     open_bytes: usize,
 }
@@ -163,8 +165,8 @@ impl Packer {
         // A seal in hundreds of pieces would come after Kafka's next election.
         let is_tiny = self.count < 3 && buggify!("a piece of a parcel is tiny");
         if self.open_bytes + bytes > PIECE_BYTES_MAX || is_tiny {
-            let parcel = self.close();
-            self.full.push(parcel);
+            let transfer = self.close();
+            self.full.push(transfer);
         }
         self.open_bytes += bytes;
         self.open.push(record);
@@ -176,14 +178,15 @@ impl Packer {
         Ok(self)
     }
 
-    pub(super) fn take_full(&mut self) -> Vec<Parcel> {
+    pub(super) fn take_full(&mut self) -> Vec<TransferPiece> {
         std::mem::take(&mut self.full)
     }
 
-    pub(super) fn close(&mut self) -> Parcel {
-        let parcel = Parcel { id: self.id, index: self.count, piece: Piece::of(&self.open) };
+    pub(super) fn close(&mut self) -> TransferPiece {
+        let transfer =
+            TransferPiece { id: self.id, index: self.count, piece: Piece::of(&self.open) };
         self.open.clear();
         (self.count, self.open_bytes) = (self.count + 1, 0);
-        parcel
+        transfer
     }
 }

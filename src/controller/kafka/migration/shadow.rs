@@ -119,7 +119,7 @@ impl<'a, E: Env> Follower<'a, E> {
             let packer =
                 aside(records.len() > BRIEF_RECORDS, async { packer.with(records) }).await?;
             self.driver
-                .deliver(packer, |parcel| Switch::Inherit { from, snapshot: None, parcel })
+                .deliver(packer, |transfer| Switch::Inherit { from, snapshot: None, transfer })
                 .await?;
         }
         if let Fetched::Snapshot(end) = fetched? {
@@ -205,7 +205,7 @@ impl<'a, E: Env> Follower<'a, E> {
         }
         reader.finish().map_err(Halt::Unfit)?;
         self.driver
-            .deliver(packer, |parcel| Switch::Inherit { from, snapshot: Some(end), parcel })
+            .deliver(packer, |transfer| Switch::Inherit { from, snapshot: Some(end), transfer })
             .await?;
         tracing::info!(offset = end.end, "loaded a snapshot of Kafka's metadata");
         self.begin_again();

@@ -9,7 +9,8 @@ use yakt_cluster::env::{Env, rt};
 use yakt_cluster::node::{Consistency, Node, Term};
 use yakt_cluster::quiet::Quiet;
 use yakt_metadata::{
-    ChosenLeader, ChosenLeaders, Command, ElectionCause, ElectionRule, Mandate, PartitionKey, State,
+    ChosenLeader, ChosenLeaders, Command, ElectionCause, ElectionRule, Mandate, PartitionKey,
+    State, Vacancy,
 };
 
 use super::{Comparer, Comparison, FIRST_BEAT_LIMIT, STALL_LIMIT, START_LIMIT};
@@ -72,11 +73,13 @@ impl<'a, E: Env> AutomaticElections<'a, E> {
     pub(in crate::leader) async fn hold(&mut self, state: &State) -> bool {
         let mut earlier = std::mem::take(&mut self.attempts);
         let (mut round, mut is_done) = (Vec::new(), true);
-        for (examined, key) in (1_usize..).zip(state.unclean_candidates()) {
+        for (examined, key) in (1_usize..).zip(Vacancy::unclean_candidates(state)) {
             if examined.is_multiple_of(ELECTIONS_MAX) {
                 rt::yield_now().await;
             }
-            let Some(it) = key.and_then(|(topic, id)| state.vacancy(&topic, id)) else { continue };
+            let Some(it) = key.and_then(|(topic, id)| Vacancy::of(state, &topic, id)) else {
+                continue;
+            };
             let (now, basis) = (rt::now::<E>(), (it.mandate, it.last_change));
             let known = earlier.remove(&it.key()).filter(|known| known.basis.0 == basis.0);
             let begun = known.as_ref().map_or(now, |known| known.begun);
@@ -98,7 +101,7 @@ impl<'a, E: Env> AutomaticElections<'a, E> {
         keys.first()?;
         let view = self.node.read_with_time(Consistency::Linearizable, CHANGE_LIMIT).await.ok()?;
         let vacancies =
-            keys.iter().filter_map(|(topic, id)| view.state.vacancy(topic, *id)).collect();
+            keys.iter().filter_map(|(topic, id)| Vacancy::of(&view.state, topic, *id)).collect();
         let compared =
             self.comparer.compare(self.node, &view.state, vacancies, PATIENCE).await.ok()?;
         let (asked, rule) = (view.state.last_stamp(), view.state.election_rule());

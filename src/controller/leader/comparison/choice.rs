@@ -83,7 +83,7 @@ impl Comparison {
             && self.vacancy.absent.is_empty()
             && self.leader() == Some(leader)
             && logs[0].1.is_some_and(|end| end.offset > 0);
-        ChosenLeader { revival: self.vacancy.led_by(leader), logs, is_proven }
+        ChosenLeader { repair: self.vacancy.led_by(leader), logs, is_proven }
     }
 
     /// The answer of each candidate, for people.

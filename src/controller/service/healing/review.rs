@@ -104,7 +104,7 @@ impl Review {
                 format!("{} of the partitions could use more racks", census.crowded),
             );
         }
-        Self { hold: state.healing_hold(healing), inspection, findings }
+        Self { hold: healing.reason_to_hold(state), inspection, findings }
     }
 
     /// Decides at the cluster time `now`, as if every plan had moves.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use yakt_metadata::{BrokerId, ElectionRule, Mandate, State, named};
+use yakt_metadata::{BrokerId, ElectionRule, Mandate, State, Vacancy, named};
 
 /// Largest number of offline partitions that one search examines.
 const EXAMINED_MAX: usize = 2_000;
@@ -54,12 +54,12 @@ pub(super) fn overridden(state: &State) -> Option<String> {
     let all = state.brokers().filter_map(|it| {
         let (id, own) =
             (it.fields.broker_id, state.broker_file(it.fields.broker_id)?.min_isr as usize);
-        state.dynamic_min_isr(id).filter(|stored| *stored < own).map(|stored| (id, own, stored))
+        state.min_isr().dynamic(id).filter(|stored| *stored < own).map(|stored| (id, own, stored))
     });
     let all: Vec<_> = all.take(NAMED_MAX).collect();
     let (id, own, stored) = all.iter().max_by_key(|it| it.1)?;
-    let owner =
-        if state.default_min_isr() < *own { "brokers".to_owned() } else { format!("broker:{id}") };
+    let default = state.min_isr().cluster_default();
+    let owner = if default < *own { "brokers".to_owned() } else { format!("broker:{id}") };
     Some(format!(
         "the stored min.insync.replicas={stored} overrides up to {own} in the files of {}, so acks=all \
          needs fewer copies; run `yakt configs set {owner} min.insync.replicas={own}`, or change the files",
@@ -69,7 +69,7 @@ pub(super) fn overridden(state: &State) -> Option<String> {
 
 /// The brokers that keep eligible leader replicas off, although they answer.
 pub(super) fn unread(state: &State) -> Option<(Vec<BrokerId>, String)> {
-    let is_needed = state.wants_eligible() && state.assumed_min_isr().is_some();
+    let is_needed = state.wants_eligible() && state.min_isr().assumed().is_some();
     let all = state.unread_brokers().filter(|id| is_needed && state.log_access(*id).is_some());
     let all: Vec<_> = all.take(NAMED_MAX).collect();
     let text = format!(
@@ -83,7 +83,7 @@ pub(super) fn unread(state: &State) -> Option<(Vec<BrokerId>, String)> {
 /// One sentence for all offline partitions that have a running replica, by their most frequent reason.
 pub(super) fn waiting(state: &State) -> Option<String> {
     let mut reasons = BTreeMap::new();
-    for it in state.waiting_partitions(EXAMINED_MAX) {
+    for it in Vacancy::waiting(state, EXAMINED_MAX) {
         let is_comparing = it.mandate.is_some_and(|it| it != Mandate::LostClaim);
         let missed = it.missed.first().copied().filter(|_| !is_comparing);
         reasons.entry((missed, is_comparing)).or_insert((0_usize, it)).0 += 1;

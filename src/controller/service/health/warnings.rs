@@ -4,7 +4,7 @@
 //! `yakt brokers describe`, the console, and the metric `yakt_warnings`.
 
 use yakt_cluster::metrics::Scrape;
-use yakt_metadata::{BrokerId, ElectionRule, JobScope, State, named};
+use yakt_metadata::{BrokerId, ElectionRule, JobScope, Racks, State, named};
 
 use super::findings;
 use crate::api::{HealthWarning, LogDirectory};
@@ -149,7 +149,7 @@ fn one_rack(inspection: &Inspection, state: &State) -> Found {
 }
 
 fn missing_racks(_: &Inspection, state: &State) -> Found {
-    let racks = state.racks();
+    let racks = Racks::of(state);
     let (placed, others): (Vec<_>, Vec<_>) =
         state.brokers().map(|it| it.fields.broker_id).partition(|id| racks.has_rack(*id));
     let text = format!(
@@ -166,7 +166,7 @@ fn healing(_: &Inspection, state: &State) -> Found {
         return Vec::new();
     }
     let hold =
-        state.healing_hold(healing).map(|why| (Vec::new(), format!("healing holds back: {why}")));
+        healing.reason_to_hold(state).map(|why| (Vec::new(), format!("healing holds back: {why}")));
     let obstacles = healing.obstacles.iter().map(|((scope, broker), why)| {
         let harm = match scope {
             JobScope::DownBroker => "replace the replicas",
@@ -188,7 +188,7 @@ fn healing(_: &Inspection, state: &State) -> Found {
 }
 
 fn cancelled_moves(_: &Inspection, state: &State) -> Found {
-    let all = state.cancelled_moves().map(|it| {
+    let all = state.moves().cancelled().map(|it| {
         let (name, rest) = (state.partition_name(&it.key), named("broker", &it.replicas));
         let text = format!(
             "the leader has cancelled the move of {name}, because {}. The partition is on {rest}; \

@@ -99,9 +99,9 @@ impl<'a, E: Env> Leader<'a, E> {
         };
         let is_held = holds::has_witness(&view.state);
         let mut has_worked = !is_held
-            && view.state.has_unsettled_jobs()
+            && view.state.dry_run().has_unsettled_jobs()
             && self.propose(JobChange::Settle).await.is_ok();
-        if view.state.has_manual_copies() {
+        if view.state.moves().has_manual_copies() {
             match self.cancel_overflows(&view.state).await {
                 Ok(is_taken) => has_worked |= is_taken,
                 Err(error) => tracing::debug!(%error, "the cancel of a move did not succeed"),

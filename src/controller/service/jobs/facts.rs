@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use yakt_metadata::limits::JOB_MOVES_MAX;
-use yakt_metadata::{BrokerId, JobGoal, PartitionRecord, State, StoredJob};
+use yakt_metadata::{BrokerId, JobGoal, PartitionRecord, State, StoredJob, throttle_of_copy};
 
 use crate::mover::{Copies, Copying, JobFacts, Moving, Purpose};
 use crate::service::plans::leader_of;
@@ -20,12 +20,13 @@ fn moving(
     let copies = behind.clone().map(|broker| Copying {
         broker,
         progress: copies.get(&(key, broker)).copied(),
-        throttle: leader.and_then(|leader| state.throttle_of_copy(key, leader, broker)),
+        throttle: leader.and_then(|leader| throttle_of_copy(state, key, leader, broker)),
     });
+    let moves = state.moves();
     Some(Moving {
         topic: state.topic(&key.0)?.fields.name.clone(),
-        down: partition.replicas.iter().copied().filter(|id| !state.can_copy(&key, *id)).collect(),
-        needed: behind.filter(|id| state.has_left_complete(&key, *id)).collect(),
+        down: partition.replicas.iter().copied().filter(|id| !moves.can_copy(&key, *id)).collect(),
+        needed: behind.filter(|id| moves.has_left_complete(&key, *id)).collect(),
         copies: copies.collect(),
         leader,
         partition,
@@ -41,7 +42,8 @@ pub(super) fn facts(state: &State, job: &StoredJob, copies: &Copies, now: Durati
     });
     // Healing starts another job if one is needed after the other moves.
     let is_automatic = job.goal.is_automatic();
-    let other = (job.flights.is_empty() && !is_automatic).then(|| state.move_concerning(&job.goal));
+    let other =
+        (job.flights.is_empty() && !is_automatic).then(|| state.moves().concerning(&job.goal));
     let live: BTreeSet<_> = state.brokers().map(|it| it.fields.broker_id).collect();
     let is_absent = |id: &BrokerId| {
         state.is_awaited(*id)
@@ -59,12 +61,12 @@ pub(super) fn facts(state: &State, job: &StoredJob, copies: &Copies, now: Durati
             JobGoal::Rebalance => Purpose::Rebalance,
             _ => Purpose::Move,
         },
-        hold: is_automatic.then(|| state.healing_hold(state.healing())).flatten(),
+        hold: is_automatic.then(|| state.healing().reason_to_hold(state)).flatten(),
         free: free.min(JOB_MOVES_MAX.saturating_sub(state.jobs().flight_count())),
         replan_after: Duration::from_millis(job.replan_after_ms.into()),
         flights: flights.collect(),
         other: other.flatten().and_then(|it| moving(state, copies, it, None)),
-        open: live.iter().copied().filter(|id| state.is_move_target(*id)).collect(),
+        open: live.iter().copied().filter(|id| state.moves().is_target(*id)).collect(),
         absent: live.iter().copied().filter(is_absent).collect(),
         live,
     }

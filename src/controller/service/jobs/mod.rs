@@ -132,7 +132,7 @@ impl<E: Env> Service<E> {
             job.moves.truncate(id.map_or(LISTED_MOVES_MAX, |_| usize::MAX));
             jobs.push(job);
         }
-        let cordoned_brokers = state.cordoned_brokers().collect();
+        let cordoned_brokers = state.jobs().cordoned_brokers().collect();
         Ok(JobList {
             available: true,
             jobs,
@@ -215,7 +215,7 @@ impl<E: Env> Service<E> {
         let (view, stamp, previewed) = if options.validate_only {
             let view = self.read_with_time(Consistency::Linearizable).await?;
             let stamp = view.state.last_stamp();
-            let jobs = view.state.preview_jobs(stamp, &change)?;
+            let jobs = view.state.dry_run().jobs_after(stamp, &change)?;
             (view, stamp, Some(jobs))
         } else {
             let stamp = self.write(Command::Job(change), options).await?.timestamp();

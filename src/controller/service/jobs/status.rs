@@ -74,7 +74,7 @@ pub(in crate::service) fn add_metrics(to: &mut Scrape, state: &State) {
     let waiting = all().filter(|it| !it.state.has_ended()).filter_map(|it| it.outlook.waiting);
     let left = waiting.fold(state.jobs().flight_count() as u64, u64::saturating_add);
     to.gauge("yakt_job_moves_left", "Moves of jobs that are planned or in flight", left);
-    let cordoned = state.cordoned_brokers().count();
+    let cordoned = state.jobs().cordoned_brokers().count();
     to.gauge("yakt_cordoned_brokers", "Brokers that an operator has cordoned", cordoned);
     let help = "Whether the leader starts jobs by itself";
     to.gauge("yakt_healing_enabled", help, usize::from(state.healing().is_on));

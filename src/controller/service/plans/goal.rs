@@ -12,7 +12,7 @@ pub(super) struct Goal<'a> {
 
 impl<'a> Goal<'a> {
     pub(super) fn new(state: &'a State, of_job: &'a JobGoal) -> Self {
-        Self { of_job, state, racks: state.racks() }
+        Self { of_job, state, racks: Racks::of(state) }
     }
 
     fn spares(&self, id: BrokerId) -> bool {

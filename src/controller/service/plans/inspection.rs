@@ -46,7 +46,7 @@ impl<E: Env> CensusTaker<E> {
     /// The latest census. Begins the next one, if that is due.
     pub(super) fn latest(self: &Arc<Self>, state: &State, is_large: bool) -> Option<Arc<Census>> {
         if !is_large {
-            return Some(Arc::new(state.census()));
+            return Some(Arc::new(Census::of(state)));
         }
         let is_first = !std::mem::replace(&mut *self.has_begun.lock(), true);
         if is_first || self.due.lock().take_if(|due| *due <= rt::now::<E>()).is_some() {
@@ -58,7 +58,7 @@ impl<E: Env> CensusTaker<E> {
     async fn take(self: Arc<Self>, state: State) {
         let begun = rt::now::<E>();
         step_aside(true).await;
-        let census = Arc::new(state.census());
+        let census = Arc::new(Census::of(&state));
         // The clock is read on the node's thread.
         rt::yield_now().await;
         let now = rt::now::<E>();

@@ -107,7 +107,7 @@ impl<'a> Draft<'a> {
             absent: absent.filter(|id| state.takes_replicas(*id) && goal.admits(*id)).collect(),
             nameable: ids.iter().copied().filter(|id| can_be_named(state, *id)).collect(),
             layout: layout_of(all, |it| {
-                state.is_move_target(it.broker_id) && goal.admits(it.broker_id)
+                state.moves().is_target(it.broker_id) && goal.admits(it.broker_id)
             }),
             goal,
             topic: None,
@@ -219,7 +219,7 @@ impl<'a> Draft<'a> {
             }
             _ if self.goal.is_optional()
                 && self.state.kafka().is_some()
-                && self.state.copy_blocks_writes(&partition.topic, replicas.len()) =>
+                && self.state.min_isr().copy_blocks_writes(&partition.topic, replicas.len()) =>
             {
                 return Some("it would refuse writes during its copy");
             }
@@ -276,8 +276,9 @@ impl<'a> Draft<'a> {
             || self.layout.racks_of(target) < self.layout.racks_of(origin).min(target.len());
         self.total.moves += 1;
         self.total.fewer_racks += usize::from(fewer_racks);
-        self.total.below_min_isr +=
-            usize::from(copies > 0 && self.state.copy_blocks_writes(&name.0, origin.len()));
+        self.total.below_min_isr += usize::from(
+            copies > 0 && self.state.min_isr().copy_blocks_writes(&name.0, origin.len()),
+        );
         self.total.copies += copies;
         self.total.bytes = self.total.bytes.map(|sum| sum.saturating_add(bytes));
         if let Some(topic) = self.listed(name.0, self.moves.len()) {
@@ -324,7 +325,7 @@ impl<'a> Draft<'a> {
         }
         let mut others = self.loads.iter().filter(|(id, _)| self.goal.admits(**id));
         let has_cordon = others.any(|(_, it)| {
-            it.broker.is_active() && !self.state.is_move_target(it.broker.broker_id)
+            it.broker.is_active() && !self.state.moves().is_target(it.broker.broker_id)
         });
         let cordon = match self.state.lagging_brokers().next() {
             Some(_) if has_cordon => ", lags behind the metadata, or is cordoned",

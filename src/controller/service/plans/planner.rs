@@ -104,7 +104,7 @@ impl<E: Env> Planner<E> {
         patience: Duration,
     ) -> Result<MovePlan, ServiceError> {
         let view = node.read_with_time(consistency, REQUEST_DEADLINE).await?;
-        view.state.check_goal(&goal)?;
+        view.state.dry_run().check_goal(&goal)?;
         self.survey.refresh(&view.state, patience).await;
         drop(view);
         let survey = Arc::clone(&self.survey);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use yakt_base::machine::Timestamp;
-use yakt_metadata::{BrokerId, PartitionRecord, Stamped, State, is_internal};
+use yakt_metadata::{BrokerId, PartitionRecord, Stamped, State, Vacancy, is_internal};
 
 use crate::api::{PLANNED_MAX, PlannedRepair, RecordLoss, RepairPlan};
 
@@ -18,7 +18,7 @@ pub(super) enum Remedy {
 
 impl Remedy {
     fn of(state: &State, lost: &BTreeSet<BrokerId>, it: &PartitionRecord) -> Self {
-        let vacancy = state.vacancy(&it.topic, it.partition_id);
+        let vacancy = Vacancy::of(state, &it.topic, it.partition_id);
         let (mut running, claimants) = vacancy
             .map(|it| (it.candidates, [it.claimants, it.missed].concat()))
             .unwrap_or_default();

@@ -10,7 +10,7 @@ use yakt_cluster::env::Env;
 use yakt_cluster::node::{Consistency, REQUEST_DEADLINE, ReadError};
 use yakt_metadata::{
     BrokerId, BrokerStatus, ChosenLeader, ChosenLeaders, Command, ElectionCause, JobGoal,
-    PartitionRecord, Rejection, RejectionCode, Revival, State, Vacancy,
+    PartitionRecord, PartitionRepair, Rejection, RejectionCode, State, Vacancy,
 };
 
 use super::layout::Layout;
@@ -29,7 +29,7 @@ const REPAIRED_MAX: usize = 250;
 enum Step {
     /// One of the candidates leads.
     Elect(Vacancy),
-    Recreate(Revival),
+    Recreate(PartitionRepair),
 }
 
 impl<E: Env> Service<E> {
@@ -90,14 +90,14 @@ impl<E: Env> Service<E> {
                 choices: choices.collect(),
             })
         } else {
-            Command::Repair(choices.map(|it| it.revival).collect())
+            Command::Repair(choices.map(|it| it.repair).collect())
         };
         drop(view);
         self.write(change, WriteOptions::new(None, validate_only)).await?;
         // The command skips the partitions that have changed. A failed read must not deny the change.
         if !validate_only && let Ok(view) = self.read(Consistency::Linearizable).await {
-            chosen.retain(|(ChosenLeader { revival, .. }, _)| {
-                let now = view.state.partition(&revival.topic, revival.partition_id);
+            chosen.retain(|(ChosenLeader { repair, .. }, _)| {
+                let now = view.state.partition(&repair.topic, repair.partition_id);
                 now.is_some_and(|it| it.fields.leader.is_some())
             });
         }
@@ -115,7 +115,7 @@ impl<E: Env> Service<E> {
         let silences = leader::silences(self.node(), REQUEST_DEADLINE).await?;
         let state = &self.read(Consistency::Linearizable).await?.state;
         state.check_arrivals()?;
-        state.check_goal(&JobGoal::Drain(lost.clone()))?;
+        state.dry_run().check_goal(&JobGoal::Drain(lost.clone()))?;
         for broker in state.brokers().map(|it| &it.fields).filter(|it| lost.contains(&it.broker_id))
         {
             let id = broker.broker_id;
@@ -144,8 +144,8 @@ impl<E: Env> Service<E> {
         for step in steps {
             match step {
                 Step::Elect(vacancy) => vacancies.push(vacancy),
-                Step::Recreate(revival) => chosen
-                    .push((ChosenLeader { revival, logs: Vec::new(), is_proven: false }, false)),
+                Step::Recreate(repair) => chosen
+                    .push((ChosenLeader { repair, logs: Vec::new(), is_proven: false }, false)),
             }
         }
         let compared =
@@ -161,7 +161,7 @@ fn vacancy(state: &State, partition: &PartitionRecord, remedy: Remedy) -> Option
     Some(Vacancy {
         candidates,
         rival: None,
-        ..state.vacancy(&partition.topic, partition.partition_id)?
+        ..Vacancy::of(state, &partition.topic, partition.partition_id)?
     })
 }
 
@@ -202,7 +202,7 @@ fn next_steps(
             && it.fields.replicas.iter().all(is_unchanged)
     });
     let mut layout =
-        layout_of(state.brokers().map(|it| &it.fields), |it| state.is_move_target(it.broker_id));
+        layout_of(state.brokers().map(|it| &it.fields), |it| state.moves().is_target(it.broker_id));
     let mut steps = Vec::new();
     for (partition, remedy) in confirmed.by_ref().take(REPAIRED_MAX) {
         let PartitionRecord { topic, partition_id, partition_epoch, .. } = partition.fields;
@@ -212,7 +212,7 @@ fn next_steps(
         }
         let replicas = new_replicas(&mut layout, &partition.fields)?;
         let (leader, replicas) = (replicas[0], Some(replicas));
-        steps.push(Step::Recreate(Revival {
+        steps.push(Step::Recreate(PartitionRepair {
             topic,
             partition_id,
             partition_epoch,

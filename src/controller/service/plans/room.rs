@@ -80,7 +80,7 @@ impl Room {
         // While the source is silent, the copy has the size from its plan.
         let size = measured.or(flight.map(|own| own.bytes / it.adding.len().max(1) as u64));
         let size = size.unwrap_or_else(|| self.sizes.guess(&it.topic));
-        let manual = state.manual_copies(it);
+        let manual = state.moves().manual_copies(it);
         for id in &it.replicas {
             let is_copy = it.adding.contains(id) && !it.isr.contains(id);
             let kind = match (manual.contains(id), measured) {

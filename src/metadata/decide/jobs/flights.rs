@@ -40,7 +40,7 @@ impl Replicas {
 
 impl<'a> Decider<'a> {
     fn row_at(&self, (topic, id): &PartitionKey) -> Result<&'a Row, Rejection> {
-        Ok(self.state.partitions.row(self.slot(topic, *id)?))
+        Ok(self.partitions().row(self.slot(topic, *id)?))
     }
 
     /// Whether the ISR shrinks to less than the minimum of a partition with the replicas `origin`,
@@ -52,9 +52,9 @@ impl<'a> Decider<'a> {
         before: &Replicas,
         after: &Replicas,
     ) -> bool {
-        let of_leaders = after.isr.iter().map(|id| self.state.broker_min_isr(*id));
+        let of_leaders = after.isr.iter().map(|id| self.state.min_isr().of_broker(*id));
         let minimum =
-            self.state.topic_min_isr(row.topic()).or_else(|| of_leaders.max()).unwrap_or(1);
+            self.state.min_isr().of_topic(row.topic()).or_else(|| of_leaders.max()).unwrap_or(1);
         // An ISR from Kafka or from version 2 can contain a replica whose directory has failed.
         let has_heir = after.isr.iter().any(|id| self.state.can_lead(row, *id));
         after.isr.len() < minimum.min(origin.len()).max(1).min(before.isr.len())
@@ -75,7 +75,7 @@ impl<'a> Decider<'a> {
         if !next.is_moving() {
             return;
         }
-        let key = (self.state.topics[row.topic()].fields.uuid, row.partition_id());
+        let key = (self.topics()[row.topic()].fields.uuid, row.partition_id());
         let goes_on = |it: &&Flight| self.fate(&key, Some(&it.origin), &it.target) == Fate::Moving;
         match self.state.jobs().flight(&key).filter(goes_on) {
             Some(flight) => self.complete_safely(row, &flight.origin, next),
@@ -85,9 +85,9 @@ impl<'a> Decider<'a> {
 
     fn fate(&self, key: &PartitionKey, origin: Option<&[BrokerId]>, target: &[BrokerId]) -> Fate {
         let Ok(slot) = self.slot(&key.0, key.1) else { return Fate::Deleted };
-        let lists = self.state.partitions.row(slot).lists();
+        let lists = self.partitions().row(slot).lists();
         let now = lists.to_replicas();
-        let settled = self.state.partitions.origins().of(slot, &lists);
+        let settled = self.partitions().origins().of(slot, &lists);
         if now.is_moving() && now.target() == target && origin.is_none_or(|it| it == settled) {
             Fate::Moving
         } else if settled == target {
@@ -133,9 +133,9 @@ impl<'a> Decider<'a> {
         let mut next = before.clone();
         next.all.retain(|id| target.contains(id) || flight.origin.contains(id));
         next.isr.retain(|id| next.all.contains(id));
-        let key = (self.state.topics[row.topic()].fields.uuid, row.partition_id());
+        let key = (self.topics()[row.topic()].fields.uuid, row.partition_id());
         let mut dropped = before.all.iter().filter(|id| !next.all.contains(id));
-        if dropped.any(|id| self.state.has_left_complete(&key, *id)) {
+        if dropped.any(|id| self.state.moves().has_left_complete(&key, *id)) {
             return None;
         }
         if flight.is_restored
@@ -161,10 +161,10 @@ impl<'a> Decider<'a> {
         if let Some(id) = from.iter().find(|id| self.state.is_awaited(**id)) {
             return Err(conflict(format!("broker {id} has not returned since the restore")));
         }
-        let topic = &self.state.topics[row.topic()].fields.name;
+        let topic = &self.topics()[row.topic()].fields.name;
         self.state.guard_rails().check_move(topic, from.len(), to.len())?;
         begin(&mut next, from, to.clone())?;
-        if let Some(id) = next.adding.iter().find(|id| !self.state.is_move_target(**id)) {
+        if let Some(id) = next.adding.iter().find(|id| !self.state.moves().is_target(**id)) {
             return Err(conflict(format!("broker {id} takes no new replicas")));
         }
         self.complete_safely(row, from, &mut next);
@@ -192,7 +192,7 @@ impl Draft<'_> {
         self.jobs.forced.retain(|(key, id)| {
             let now = state.partition(&key.0, key.1);
             now.is_some_and(|it| it.fields.replicas.contains(id))
-                && !state.origin_of(key).contains(id)
+                && !state.moves().origin_of(key).contains(id)
         });
     }
 
@@ -226,9 +226,9 @@ impl Draft<'_> {
 
     pub(super) fn watch_running_moves(&mut self, id: u64) -> Result<(), Rejection> {
         let (state, goal) = (self.decider.state, self.job(id)?.goal.clone());
-        let watched = state.partitions.reassigned().take(JOB_MOVES_MAX).filter_map(|slot| {
-            let row = state.partitions.row(slot);
-            let key = (state.topics[row.topic()].fields.uuid, row.partition_id());
+        let watched = state.partition_table().reassigned().take(JOB_MOVES_MAX).filter_map(|slot| {
+            let row = state.partition_table().row(slot);
+            let key = (state.topic_table()[row.topic()].fields.uuid, row.partition_id());
             let now = row.lists().to_replicas();
             (goal.concerns(key.0, &now.removing) && self.jobs.flight(&key).is_none())
                 .then(|| (key, now.target()))
@@ -288,7 +288,7 @@ impl Draft<'_> {
         let job = self.job(id)?;
         if let Some(flight) = job.flights.get(&key).cloned() {
             let shrinks = to.len() < flight.origin.len().min(flight.target.len());
-            if shrinks && decider.state.rules.has(Rule::WholeRedirects) {
+            if shrinks && decider.state.rules().has(Rule::WholeRedirects) {
                 return Err(conflict("the new target has too few replicas"));
             }
             let is_kept = |id: &BrokerId| to.contains(id) || flight.origin.contains(id);

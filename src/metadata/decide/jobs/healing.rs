@@ -15,7 +15,7 @@ use crate::{
 impl Decider<'_> {
     fn check_healing(&self) -> Result<(), Rejection> {
         let healing = self.state.healing();
-        match self.state.healing_hold(healing) {
+        match healing.reason_to_hold(self.state) {
             _ if !healing.is_on => Err(conflict("healing is off")),
             Some(reason) => Err(conflict(format!("healing holds back: {reason}"))),
             None => Ok(()),
@@ -36,7 +36,7 @@ impl Decider<'_> {
         if from.len() != to.len() {
             return Err(conflict("healing keeps the number of replicas"));
         }
-        let returned = from.difference(&to).find(|id| self.state.brokers.is_active(***id));
+        let returned = from.difference(&to).find(|id| self.brokers().is_active(***id));
         match returned.filter(|_| scope == JobScope::DownBroker) {
             Some(id) => Err(conflict(format!("broker {id} has returned"))),
             None => Ok(()),

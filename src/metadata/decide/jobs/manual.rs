@@ -16,7 +16,7 @@ impl Decider<'_> {
         let state = self.state;
         let decision = self.reassign_partition(change)?;
         let (key, mut jobs) = ((change.topic, change.partition_id), state.jobs().clone());
-        let origin = state.origin_of(&key);
+        let origin = state.moves().origin_of(&key);
         for broker in change.replicas.iter().flatten() {
             let id = self.live_broker(broker)?.fields.broker_id;
             jobs.forced.extend((!origin.contains(&id)).then_some((key, id)));
@@ -31,12 +31,12 @@ impl Decider<'_> {
         reason: &str,
     ) -> Result<Decision, Rejection> {
         let (state, slot) = (self.state, self.slot(&key.0, key.1)?);
-        let (row, mut jobs) = (state.partitions.row(slot), state.jobs().clone());
-        let (lists, origin) = (row.lists(), state.origin_of(&key));
+        let (row, mut jobs) = (state.partition_table().row(slot), state.jobs().clone());
+        let (lists, origin) = (row.lists(), state.moves().origin_of(&key));
         // Such a broker may have messages of a history that this cluster has not seen.
         let is_unknown = |id: BrokerId| state.is_awaited(id) || state.misses_records(id);
         let is_needed = |id: &BrokerId| {
-            lists.isr.contains(id) || state.has_left_complete(&key, *id) || is_unknown(*id)
+            lists.isr.contains(id) || state.moves().has_left_complete(&key, *id) || is_unknown(*id)
         };
         let new = lists.all.iter().copied().filter(|id| !origin.contains(id));
         let (kept, dropped): (Vec<_>, Vec<_>) = new.partition(is_needed);

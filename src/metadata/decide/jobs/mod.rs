@@ -17,9 +17,9 @@ use super::partitions::unknown_topic;
 use super::step::Step;
 use super::{Decider, Decision};
 use crate::limits::{ENDED_JOBS_MAX, HISTORY_WINDOW, OPEN_JOBS_MAX, REPLICAS_MAX};
-use crate::state::{Entry, Jobs, State};
+use crate::state::{Entry, Jobs};
 use crate::{
-    BrokerId, Command, JobAction, JobChange, JobGoal, JobOutlook, JobPace, JobState, PartitionId,
+    BrokerId, JobAction, JobChange, JobGoal, JobOutlook, JobPace, JobState, PartitionId,
     PartitionKey, Rejection, RejectionCode, ScopedGoal, StoredJob, TopicName,
 };
 
@@ -27,6 +27,8 @@ mod flights;
 mod healing;
 mod manual;
 mod throttles;
+
+pub use self::throttles::throttle_of_copy;
 
 fn conflict(message: impl Into<String>) -> Rejection {
     Rejection::new(RejectionCode::JobConflict, message)
@@ -39,21 +41,6 @@ struct Draft<'a> {
     rows: BTreeMap<PartitionKey, Entry>,
     /// The number of moves in the cluster.
     moving: usize,
-}
-
-impl State {
-    /// The jobs after `change`. Changes nothing.
-    pub fn preview_jobs(&self, now: Timestamp, change: &JobChange) -> Result<Jobs, Rejection> {
-        Decider { state: self, now }.check_phase(&Command::Job(change.clone()))?;
-        Decider { state: self, now }.draft(change).map(|(jobs, _)| jobs)
-    }
-
-    /// Whether [`JobChange::Settle`] would change anything.
-    pub fn has_unsettled_jobs(&self) -> bool {
-        let settled = || Decider { state: self, now: self.last_change() }.draft(&JobChange::Settle);
-        (self.jobs.all.values().any(StoredJob::is_open) || !self.jobs.forced.is_empty())
-            && settled().is_ok_and(|(jobs, entries)| jobs != *self.jobs || !entries.is_empty())
-    }
 }
 
 impl Decision {
@@ -81,7 +68,7 @@ impl Decider<'_> {
         }
     }
 
-    fn draft(&self, change: &JobChange) -> Result<(Jobs, Vec<Entry>), Rejection> {
+    pub(super) fn draft(&self, change: &JobChange) -> Result<(Jobs, Vec<Entry>), Rejection> {
         let (jobs, moving) = (self.state.jobs().clone(), self.state.partition_troubles().moving);
         let mut draft = Draft { decider: *self, jobs, rows: BTreeMap::new(), moving };
         draft.count_ended_moves();
@@ -107,7 +94,7 @@ impl Decider<'_> {
 
     /// Whether a partition may contradict `goal`, although none did at the time `planned`.
     fn has_strayed(&self, goal: &JobGoal, planned: Timestamp) -> bool {
-        let State { partitions, topics, .. } = self.state;
+        let (partitions, topics) = (self.partitions(), self.topics());
         let factor = match goal {
             JobGoal::Rebalance | JobGoal::Scoped(_) => return false,
             JobGoal::Drain(_) => None,
@@ -116,7 +103,7 @@ impl Decider<'_> {
         let changes = partitions.changes_since(planned).into_iter();
         let mut rows = changes.filter(|it| partitions.is_latest(it)).map(|it| partitions.row(it.1));
         self.now.saturating_since(planned) >= HISTORY_WINDOW
-            || self.state.move_concerning(goal).is_some()
+            || self.state.moves().concerning(goal).is_some()
             || rows.any(|row| {
                 let replicas = row.lists().all;
                 goal.concerns(topics[row.topic()].fields.uuid, replicas)
@@ -126,7 +113,7 @@ impl Decider<'_> {
 
     /// An unregistered broker counts, because it may still have replicas.
     fn check_known(&self, brokers: &BTreeSet<BrokerId>) -> Result<(), Rejection> {
-        let unknown = brokers.iter().find(|id| self.state.brokers.latest(**id).is_none());
+        let unknown = brokers.iter().find(|id| self.brokers().latest(**id).is_none());
         unknown.map_or(Ok(()), |id| {
             Err(Rejection::new(RejectionCode::UnknownBroker, format!("there is no broker {id}")))
         })
@@ -142,13 +129,14 @@ impl Decider<'_> {
             JobGoal::Replicate { topic, factor } => (topic, usize::from(*factor)),
         };
         let state = self.state;
-        let number = state.topics.number(topic).ok_or_else(|| unknown_topic(topic))?;
-        let name = &state.topics[number].fields.name;
+        let number = state.topic_table().number(topic).ok_or_else(|| unknown_topic(topic))?;
+        let name = &state.topic_table()[number].fields.name;
         let present = state
             .partition(topic, PartitionId::MIN)
             .map_or(0, |it| it.fields.replicas.len() - it.fields.adding.len());
         state.guard_rails().check_move(name, present, factor)?;
-        let min = state.topic_min_isr(number).unwrap_or_else(|| state.default_min_isr());
+        let min =
+            state.min_isr().of_topic(number).unwrap_or_else(|| state.min_isr().cluster_default());
         let max = state.brokers().count().min(REPLICAS_MAX);
         let message = if factor == 0 || factor > max {
             format!("the replication factor must be 1 to {max}, not {factor}")

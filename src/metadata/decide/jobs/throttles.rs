@@ -46,7 +46,7 @@ impl Side {
 /// The owner of a topic's list, and its value. `None` if the topic is deleted.
 fn list_of(state: &State, topic: Uuid, side: Side) -> Option<(ConfigResource, &str)> {
     let owner = ConfigResource::Topic(state.topic(&topic)?.fields.name.clone());
-    let value = state.configs.value(&owner, side.list()).unwrap_or_default();
+    let value = state.config_table().value(&owner, side.list()).unwrap_or_default();
     Some((owner, value))
 }
 
@@ -112,7 +112,7 @@ impl Draft<'_> {
         rate: Option<u64>,
     ) -> Option<Entry> {
         let owner = ConfigResource::Broker(Some(id));
-        let present = self.decider.state.configs.get(&owner, side.rate());
+        let present = self.decider.state.config_table().get(&owner, side.rate());
         let present = present.and_then(|it| it.fields.value.clone());
         let text = |rate: u64| rate.to_string().parse::<ConfigValue>().ok();
         let held = self.jobs.rates.remove(&key);
@@ -173,20 +173,18 @@ impl Draft<'_> {
     }
 }
 
-impl State {
-    /// The lowest rate that holds for the copy from `leader` to `follower`, whoever has set it.
-    pub fn throttle_of_copy(
-        &self,
-        (topic, partition): PartitionKey,
-        leader: BrokerId,
-        follower: BrokerId,
-    ) -> Option<u64> {
-        let rates = Side::BOTH.into_iter().zip([leader, follower]).filter_map(|(side, broker)| {
-            let (own, (_, list)) = (format!("{partition}:{broker}"), list_of(self, topic, side)?);
-            list.split(',').map(str::trim).find(|item| *item == "*" || *item == own)?;
-            let rate = |id| self.configs.value(&ConfigResource::Broker(id), side.rate());
-            rate(Some(broker)).or_else(|| rate(None))?.trim().parse().ok()
-        });
-        rates.min()
-    }
+/// The lowest rate that holds for the copy from `leader` to `follower`, whoever has set it.
+pub fn throttle_of_copy(
+    state: &State,
+    (topic, partition): PartitionKey,
+    leader: BrokerId,
+    follower: BrokerId,
+) -> Option<u64> {
+    let rates = Side::BOTH.into_iter().zip([leader, follower]).filter_map(|(side, broker)| {
+        let (own, (_, list)) = (format!("{partition}:{broker}"), list_of(state, topic, side)?);
+        list.split(',').map(str::trim).find(|item| *item == "*" || *item == own)?;
+        let rate = |id| state.config_table().value(&ConfigResource::Broker(id), side.rate());
+        rate(Some(broker)).or_else(|| rate(None))?.trim().parse().ok()
+    });
+    rates.min()
 }

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use yakt_base::access::Secret;
 
 use crate::config::{
-    Proposed, check_client_configs, check_group_limits, check_readable, edit_list,
-    is_hidden_setting, is_in_file, is_list, is_secret,
+    ConfigGuard, Proposed, check_client_configs, check_group_limits, check_readable, definition_in,
+    edit_list, is_hidden_setting, is_in_file, is_list, is_secret,
 };
 use crate::decide::configs::invalid_config;
 use crate::decide::{Decider, Decision};
@@ -50,7 +50,7 @@ impl Decider<'_> {
             KafkaResource::Cluster(it) => {
                 let secret =
                     brokers(it).into_iter().flat_map(|of| kafka.security.password_names(of));
-                self.state.configs.of(it).map(|(name, _)| name).chain(secret).cloned().collect()
+                self.state.configs_of(it).map(|(name, _)| name).chain(secret).cloned().collect()
             }
             KafkaResource::Client(it) => kafka.configs_of(it).into_keys().collect(),
         };
@@ -75,7 +75,7 @@ impl Decider<'_> {
             KafkaResource::Cluster(resource) => {
                 self.check_owner(resource, &asked)?;
                 for change in &asked {
-                    self.state
+                    ConfigGuard(self.state)
                         .check_safe(resource, change, is_forwarded)
                         .map_err(invalid_config)?;
                 }
@@ -88,7 +88,7 @@ impl Decider<'_> {
     /// As in Kafka, a wrong value is reported before an unknown topic.
     fn alter_topic(&self, change: &AlterConfigs) -> Result<Decision, Rejection> {
         self.changed_configs(&change.resource, &change.changes)?;
-        if self.state.describe_configs(&change.resource).is_none() {
+        if self.state.configs_in_force().describe(&change.resource).is_none() {
             let message = format!("there is no {}", change.resource);
             return Err(Rejection::new(RejectionCode::UnknownTopic, message));
         }
@@ -104,7 +104,7 @@ impl Decider<'_> {
         let (mut decision, mut proposed) =
             (Decision::default(), Proposed::new(self.state, resource));
         for ConfigChange { name, operation } in changes {
-            let definition = self.state.definition(ResourceType::Broker, name.as_str());
+            let definition = definition_in(self.state, ResourceType::Broker, name.as_str());
             let value = match (definition.filter(|it| !is_in_file(it.name)), operation) {
                 (_, operation) if is_secret(name.as_str()) => {
                     let record = password(resource, name, operation)?;

@@ -65,7 +65,7 @@ impl Decider<'_> {
             .filter_map(|it| Some((self.slot(&it.topic, it.partition_id).ok()?, it.directory)))
             .collect();
         moved.retain(|slot, directory| {
-            let row = self.state.partitions.row(*slot);
+            let row = self.partitions().row(*slot);
             row.lists().all.contains(&broker) && kafka.directories.of(row, broker) != *directory
         });
         let mut decision = Decision::default();
@@ -80,7 +80,7 @@ impl Decider<'_> {
         slot: Slot,
         broker: BrokerId,
     ) -> Option<Row> {
-        let is_online = self.state.is_online(self.state.partitions.row(slot), broker);
+        let is_online = self.state.is_online(self.partitions().row(slot), broker);
         if is_online { None } else { self.partition_without(slot, broker) }
     }
 
@@ -91,8 +91,8 @@ impl Decider<'_> {
         broker: BrokerId,
         was_online: bool,
     ) -> Row {
-        let row = self.state.partitions.row(slot);
-        let is_emptied = self.state.rules.has(Rule::LostDirectories)
+        let row = self.partitions().row(slot);
+        let is_emptied = self.state.rules().has(Rule::LostDirectories)
             && !was_online
             && self.state.is_online(row, broker)
             && row.lists().all.len() > 1;

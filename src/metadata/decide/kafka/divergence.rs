@@ -34,7 +34,7 @@ impl Decider<'_> {
         let partitions = if fetch == DivergentFetch::Ahead {
             Step::rows(
                 RowChange::LeaveAsFollower(broker),
-                self.state.partitions.in_sync(broker, Slot::MIN),
+                self.partitions().in_sync(broker, Slot::MIN),
             )
         } else {
             Step::replicas(self.state, broker, ReplicaChange::Dispute)

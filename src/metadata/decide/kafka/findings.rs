@@ -6,7 +6,7 @@
 
 use crate::decide::step::{RowChange, Step};
 use crate::decide::{Decider, Decision};
-use crate::state::{Divergence, Note, Slot};
+use crate::state::{Divergence, Note, Slot, skipped_producer_ids};
 use crate::{BrokerId, Finding, Incarnation, Rejection, RejectionCode, named};
 
 impl Decider<'_> {
@@ -19,12 +19,12 @@ impl Decider<'_> {
         let (id, mut decision) =
             (broker.broker_id, Decision::note(Note::Broker(broker, finding.clone())));
         if *finding == Finding::Ahead && !self.state.has_lost_records(id) {
-            let slots = self.state.partitions.in_sync(id, Slot::MIN);
+            let slots = self.partitions().in_sync(id, Slot::MIN);
             decision.steps.push_back(Step::Diverge(id, Some(Divergence::Refused)));
             decision.steps.push_back(Step::rows(RowChange::LeaveAsFollower(id), slots));
             // The lost records may have issued producer ids.
             decision.steps.extend(
-                self.state.skipped_producer_ids(self.now).map(|it| Step::Replay(it.into())),
+                skipped_producer_ids(self.state, self.now).map(|it| Step::Replay(it.into())),
             );
         }
         Ok(decision)

@@ -21,89 +21,81 @@ const METADATA_LEVEL_MIN: u16 = 25;
 
 const ONLY_BROKERS: &str = "only the broker itself may send this, through Kafka's protocol";
 
-impl State {
-    /// Whether the cluster has never had a broker, and has no topic.
-    pub fn is_unused(&self) -> bool {
-        self.brokers.by_id().is_empty() && self.topics.len() == 0
-    }
+/// The reasons why Kafka mode cannot be turned on, each with its repair. There are none while
+/// the mode is on.
+pub fn kafka_obstacles(state: &State) -> impl Iterator<Item = String> {
+    state.kafka().is_none().then(|| kafka_findings(state).flatten()).into_iter().flatten()
+}
 
-    /// The reasons why Kafka mode cannot be turned on, each with its repair. There are none while
-    /// the mode is on.
-    pub fn kafka_obstacles(&self) -> impl Iterator<Item = String> {
-        self.kafka.is_none().then(|| self.kafka_findings().flatten()).into_iter().flatten()
-    }
+/// One item for each examined object: its obstacle, if it has one.
+pub(crate) fn kafka_findings(state: &State) -> impl Iterator<Item = Option<String>> + Send + use<> {
+    let level = state.feature_level(METADATA_VERSION);
+    let min = if state.rules().has(Rule::KafkaLevels) { level::OLDEST } else { METADATA_LEVEL_MIN };
+    let level = (level < min).then(|| {
+        format!(
+            "{METADATA_VERSION} is at level {level}; run `yakt features set {METADATA_VERSION} \
+             {METADATA_LEVEL_MIN}`"
+        )
+    });
+    let brokers = state.brokers().map(|broker| {
+        let id = broker.fields.broker_id;
+        format!(
+            "broker {id} is not a Kafka broker; run `yakt brokers remove {id}`. A Kafka \
+             broker with this id then takes over its replicas"
+        )
+    });
+    let first: Vec<_> = level.into_iter().chain(brokers).map(Some).collect();
+    let frozen = state.clone();
+    let topics = state.topic_table().by_uuid().clone().into_iter().map(move |(_, number)| {
+        let topic = &frozen.topic_table()[number];
+        let (name, fault) = (&topic.fields.name, fault_of_topic(&frozen, &topic.fields)?);
+        Some(format!("topic {name} {fault}, or run `yakt topics delete {name}`"))
+    });
+    let frozen = state.clone();
+    let configs = state.config_table().shared().map(move |config| {
+        let ConfigRecord { resource, name, .. } = &config.fields;
+        let fault = check_stored(&frozen, &config.fields).err()?;
+        Some(format!("config {name} of {resource}: {fault}; change it with `yakt configs`"))
+    });
+    first.into_iter().chain(topics).chain(configs)
+}
 
-    /// One item for each examined object: its obstacle, if it has one.
-    pub(crate) fn kafka_findings(&self) -> impl Iterator<Item = Option<String>> + Send + use<> {
-        let level = self.feature_level(METADATA_VERSION);
-        let min =
-            if self.rules.has(Rule::KafkaLevels) { level::OLDEST } else { METADATA_LEVEL_MIN };
-        let level = (level < min).then(|| {
-            format!(
-                "{METADATA_VERSION} is at level {level}; run `yakt features set {METADATA_VERSION} \
-                 {METADATA_LEVEL_MIN}`"
-            )
-        });
-        let brokers = self.brokers().map(|broker| {
-            let id = broker.fields.broker_id;
-            format!(
-                "broker {id} is not a Kafka broker; run `yakt brokers remove {id}`. A Kafka \
-                 broker with this id then takes over its replicas"
-            )
-        });
-        let first: Vec<_> = level.into_iter().chain(brokers).map(Some).collect();
-        let state = self.clone();
-        let topics = self.topics.by_uuid().clone().into_iter().map(move |(_, number)| {
-            let topic = &state.topics[number];
-            let (name, fault) = (&topic.fields.name, state.fault_of_topic(&topic.fields)?);
-            Some(format!("topic {name} {fault}, or run `yakt topics delete {name}`"))
-        });
-        let state = self.clone();
-        let configs = self.configs.shared().map(move |config| {
-            let ConfigRecord { resource, name, .. } = &config.fields;
-            let fault = state.check_stored(&config.fields).err()?;
-            Some(format!("config {name} of {resource}: {fault}; change it with `yakt configs`"))
-        });
-        first.into_iter().chain(topics).chain(configs)
+/// The first fault of a topic, and its repair.
+fn fault_of_topic(state: &State, topic: &TopicRecord) -> Option<String> {
+    if topic.name.as_str() == METADATA_TOPIC {
+        return Some("has a reserved name; move its users to another topic".to_owned());
     }
-
-    /// The first fault of a topic, and its repair.
-    fn fault_of_topic(&self, topic: &TopicRecord) -> Option<String> {
-        if topic.name.as_str() == METADATA_TOPIC {
-            return Some("has a reserved name; move its users to another topic".to_owned());
+    let number = state.topic_table().number(&topic.uuid)?;
+    let mut count = 0;
+    for (id, slot) in state.partition_table().of_topic(number, PartitionId::MIN) {
+        if id.get() != count {
+            return Some(format!("has partition {id}, but not {count}; create that one"));
         }
-        let number = self.topics.number(&topic.uuid)?;
-        let mut count = 0;
-        for (id, slot) in self.partitions.of_topic(number, PartitionId::MIN) {
-            if id.get() != count {
-                return Some(format!("has partition {id}, but not {count}; create that one"));
-            }
-            if self.partitions.row(slot).lists().isr.is_empty() {
-                return Some(format!(
-                    "has no replica in sync in partition {id}; give it an active replica and hold \
-                     an unclean election"
-                ));
-            }
-            count += 1;
+        if state.partition_table().row(slot).lists().isr.is_empty() {
+            return Some(format!(
+                "has no replica in sync in partition {id}; give it an active replica and hold \
+                 an unclean election"
+            ));
         }
-        (count == 0).then(|| "has no partition; add one".to_owned())
+        count += 1;
     }
+    (count == 0).then(|| "has no partition; add one".to_owned())
+}
 
-    /// Applies today's checks to a value that version 1 may have stored.
-    fn check_stored(&self, config: &ConfigRecord) -> Result<(), String> {
-        let ConfigRecord { resource, name, value } = config;
-        check_readable(name, value.as_ref())?;
-        let definition = config_definition(resource.resource_type(), name.as_str());
-        let (Some(definition), Some(text)) = (definition, value) else { return Ok(()) };
-        plain_value(definition, text.as_str()).map_err(|legal| format!("it must be {legal}"))?;
-        // A broker checks its own configs, and ignores a contradiction.
-        if !matches!(resource, ConfigResource::Topic(_)) {
-            return Ok(());
-        }
-        let mut proposed = Proposed::new(self, resource);
-        proposed.change(definition.name, value.clone());
-        proposed.check()
+/// Applies today's checks to a value that version 1 may have stored.
+fn check_stored(state: &State, config: &ConfigRecord) -> Result<(), String> {
+    let ConfigRecord { resource, name, value } = config;
+    check_readable(name, value.as_ref())?;
+    let definition = config_definition(resource.resource_type(), name.as_str());
+    let (Some(definition), Some(text)) = (definition, value) else { return Ok(()) };
+    plain_value(definition, text.as_str()).map_err(|legal| format!("it must be {legal}"))?;
+    // A broker checks its own configs, and ignores a contradiction.
+    if !matches!(resource, ConfigResource::Topic(_)) {
+        return Ok(());
     }
+    let mut proposed = Proposed::new(state, resource);
+    proposed.change(definition.name, value.clone());
+    proposed.check()
 }
 
 impl Decider<'_> {
@@ -140,10 +132,10 @@ impl Decider<'_> {
     }
 
     fn harm_of_partition(&self, change: &CreatePartition) -> Option<&'static str> {
-        let topic = self.state.topics.number(&change.topic)?;
+        let topic = self.topics().number(&change.topic)?;
         let before = change.partition_id.get().checked_sub(1);
         let before = before.and_then(|id| PartitionId::try_from(id).ok());
-        if before.is_some_and(|id| self.state.partitions.slot(topic, id).is_none()) {
+        if before.is_some_and(|id| self.partitions().slot(topic, id).is_none()) {
             return Some("producers expect partitions without gaps; use the next free partitionId");
         }
         let is_servable = !change.replicas.is_empty()

@@ -32,6 +32,8 @@ mod findings;
 mod harm;
 mod switch;
 
+pub(crate) use self::harm::kafka_findings;
+pub use self::harm::kafka_obstacles;
 pub(crate) use self::switch::mend;
 
 /// Turns Kafka mode on, unless the caller's search has found an `obstacle`.
@@ -74,13 +76,13 @@ impl Decider<'_> {
         level: Option<u16>,
         only_if_unused: bool,
     ) -> Result<Decision, Rejection> {
-        if self.state.kafka.is_some() {
+        if self.state.kafka().is_some() {
             return Ok(Decision::unchanged(kraft_version(self.now)));
         }
         if only_if_unused && !self.state.is_unused() {
             return Err(off("the cluster has had brokers or topics; run `yakt kafka enable`"));
         }
-        self.enable_unless(cluster_id, level, self.state.kafka_obstacles().next())
+        self.enable_unless(cluster_id, level, kafka_obstacles(self.state).next())
     }
 
     fn enable_unless(
@@ -99,7 +101,7 @@ impl Decider<'_> {
             }
         };
         // No broker has shown its minimum yet, so eligible leader replicas come later.
-        let defers = self.state.rules.has(Rule::ReadFiles)
+        let defers = self.state.rules().has(Rule::ReadFiles)
             && (level.is_none() || levels.contains(&(ELR_VERSION, 1)));
         levels.iter_mut().filter(|it| defers && it.0 == ELR_VERSION).for_each(|it| it.1 = 0);
         let configs = levels.contains(&(ELR_VERSION, 1)).then(|| self.one_minimum());

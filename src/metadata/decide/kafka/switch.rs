@@ -7,15 +7,11 @@ use yakt_base::machine::Timestamp;
 use crate::decide::step::Step;
 use crate::decide::{Decider, Decision};
 use crate::migrate::rules::Rule;
-use crate::state::{Entry, Row, Slot, State, Tail, kraft_version};
+use crate::state::{Entry, Row, Slot, State, Tail, kraft_version, seal_uses, unfinished_rescue};
 use crate::{
-    BrokerId, Claim, Command, ElectLeaders, Election, FeatureLevelRecord, Finding, JobChange,
-    KafkaVoter, METADATA_VERSION, Parcel, Phase, RecordOffset, Rejection, RejectionCode, Switch,
-    level, named,
+    BrokerId, Claim, Command, ElectLeaders, Election, Finding, JobChange, KafkaVoter, Phase,
+    RecordOffset, Rejection, RejectionCode, Switch, TransferPiece,
 };
-
-/// The states of an unfinished migration from `ZooKeeper`.
-const ZK_MIGRATING: [i8; 2] = [1, 2];
 
 fn refusal(message: impl Into<String>) -> Rejection {
     Rejection::new(RejectionCode::NotInControl, message)
@@ -30,86 +26,12 @@ pub(crate) fn mend(state: &mut State, now: Timestamp) {
     Decision { answer: None, steps: [Step::Mend(None)].into() }.take_all(state, now);
 }
 
-impl State {
-    /// Refuses a change of the metadata, unless YAKt leads.
-    pub fn check_control(&self) -> Result<(), Rejection> {
-        Err(refusal(match self.phase() {
-            Phase::Leading => return Ok(()),
-            Phase::Shadow => {
-                "this cluster is a shadow of Kafka's controllers; make the change in Kafka, or run \
-                 `yakt kafka takeover`"
-            }
-            Phase::Standing | Phase::Sealing(_) | Phase::Rescuing(_) => {
-                "a takeover from Kafka's controllers is under way; try again"
-            }
-            Phase::Returning(_) => {
-                "a handback to Kafka's controllers is under way; make the change in Kafka"
-            }
-            Phase::Frozen(_) => {
-                "this cluster is frozen, because it was exported; if no controller has run on the \
-                 export, `yakt kafka thaw` lifts the freeze"
-            }
-        }))
-    }
-
-    /// Refuses a change that a handback could not undo, or that needs every broker's log.
-    pub fn check_arrivals(&self) -> Result<(), Rejection> {
-        self.check_control()?;
-        if self.absent_brokers().next().is_none() {
-            return Ok(());
-        }
-        let absent = named("broker", self.absent_brokers());
-        Err(refusal(format!(
-            "the takeover still waits for {absent}; try again, and see `yakt health`"
-        )))
-    }
-
-    /// The reasons why YAKt cannot control the inherited metadata, each with its repair.
-    pub fn takeover_obstacles(&self) -> Vec<String> {
-        let Some(kafka) = self.kafka() else { return Vec::new() };
-        let mut all: Vec<_> =
-            self.features().filter_map(|it| self.fault_of_level(&it.fields)).collect();
-        if ZK_MIGRATING.contains(&kafka.succession.zk_state) {
-            all.push("the migration from ZooKeeper is unfinished; finalize it first".to_owned());
-        }
-        if !kafka.epochs.has_room_after(self.kafka_position().epoch) {
-            all.push("the leader epoch of Kafka's controllers is too high for YAKt".to_owned());
-        }
-        let clashes = kafka.controllers().filter(|node| {
-            self.brokers.latest(node.id).is_some_and(|it| !it.fields.is_closed())
-                || kafka.succession.voters.iter().any(|voter| voter.id == node.id)
-        });
-        all.extend(clashes.map(|it| {
-            format!(
-                "node {} has the id {}, which the Kafka cluster uses; restart it with another \
-                 --kafka-id-offset",
-                it.node, it.id
-            )
-        }));
-        all
-    }
-
-    fn fault_of_level(&self, feature: &FeatureLevelRecord) -> Option<String> {
-        let (name, level) = (feature.name.as_str(), feature.feature_level);
-        let known = self.known_features().iter().find(|it| it.name == name);
-        match level {
-            0 if name == METADATA_VERSION => Some("the metadata is still empty".to_owned()),
-            ..level::OLDEST if name == METADATA_VERSION => Some(format!(
-                "{name} is at level {level}; upgrade to Kafka 3.9 or later, and run \
-                 `kafka-features.sh upgrade --metadata 3.9`"
-            )),
-            _ if level == 0 || known.is_some_and(|it| it.supports(level)) => None,
-            _ => Some(format!("{name} is at level {level}, which is too new; upgrade YAKt")),
-        }
-    }
-}
-
 impl Decider<'_> {
     /// Refuses a command that would take an offset which belongs to Kafka's controllers.
     pub(in crate::decide) fn check_phase(&self, command: &Command) -> Result<(), Rejection> {
         match command {
             // Any other node is admitted, because it may have to complete the switch.
-            Command::Announce(new) if self.state.seal_uses(self.now, new.id) => {
+            Command::Announce(new) if seal_uses(self.state, self.now, new.id) => {
                 self.state.check_control()
             }
             Command::Switch { step: Switch::Forget(_) | Switch::Freeze(_), .. }
@@ -145,22 +67,22 @@ impl Decider<'_> {
         step: &Switch,
     ) -> Result<Decision, Rejection> {
         if *step == Switch::Shadow {
-            if self.state.kafka.is_some() || self.state.next_offset() > RecordOffset::ZERO {
+            if self.state.kafka().is_some() || self.state.next_offset() > RecordOffset::ZERO {
                 return Err(refusal("only a cluster without metadata can become a shadow"));
             }
         } else if turn != self.kafka()?.succession.turn || !self.allows(step)? {
             return Err(refusal("the cluster is in another phase; see `yakt kafka status`"));
         }
         let tail = match step {
-            Switch::Seal { claim, parcel, .. } => {
-                Some(self.sealed(*claim, parcel).map_err(obstacle)?)
+            Switch::Seal { claim, transfer, .. } => {
+                Some(self.sealed(*claim, transfer).map_err(obstacle)?)
             }
             Switch::Reseal { records, .. } => records.records().map(|_| None).map_err(obstacle)?,
             Switch::Yield { voters, .. }
             | Switch::Retreat { voters, .. }
             | Switch::Freeze(voters) => {
                 self.state.jobs().obstacle_to_leaving().map(obstacle).map_or(Ok(()), Err)?;
-                self.state.unfinished_rescue().map(obstacle).map_or(Ok(()), Err)?;
+                unfinished_rescue(self.state).map(obstacle).map_or(Ok(()), Err)?;
                 check_voters(voters).map(|()| None)?
             }
             _ => None,
@@ -219,16 +141,16 @@ impl Decider<'_> {
             (Shadow | Standing, Switch::Meet { cluster_id, .. }) => {
                 ["", cluster_id].contains(&kafka.cluster_id_text())
             }
-            (Leading, Switch::Meet { .. }) => self.state.rules.has(Rule::CheckedSwitches),
-            (Shadow | Standing | Sealing(_), Switch::Receive(parcel)) => own.awaits(parcel),
-            (Shadow | Standing, Switch::Inherit { from, snapshot, parcel }) => {
+            (Leading, Switch::Meet { .. }) => self.state.rules().has(Rule::CheckedSwitches),
+            (Shadow | Standing | Sealing(_), Switch::Receive(transfer)) => own.awaits(transfer),
+            (Shadow | Standing, Switch::Inherit { from, snapshot, transfer }) => {
                 let is_later = snapshot.is_none_or(|it| {
                     it.end > end.end && it.epoch >= end.epoch && it.end < RecordOffset::MAX.get()
                 });
-                *from == end && is_later && own.awaits(parcel)
+                *from == end && is_later && own.awaits(transfer)
             }
-            (Standing | Sealing(_), Switch::Seal { from, claim, parcel }) => {
-                *from == end && claim.epoch > end.epoch && own.awaits(parcel)
+            (Standing | Sealing(_), Switch::Seal { from, claim, transfer }) => {
+                *from == end && claim.epoch > end.epoch && own.awaits(transfer)
             }
             (Returning(before), Switch::Reclaim(claim)) => claim.epoch > before.epoch,
             (Leading, Switch::Outbid(epoch)) => {
@@ -256,8 +178,8 @@ impl Decider<'_> {
     }
 
     /// Tries the records of a seal. Once a voter has them, the takeover must not fail.
-    fn sealed(&self, claim: Claim, parcel: &Parcel) -> Result<Arc<Tail>, String> {
-        let (tail, after) = self.state.try_tail(self.now, parcel)?;
+    fn sealed(&self, claim: Claim, transfer: &TransferPiece) -> Result<Arc<Tail>, String> {
+        let (tail, after) = Tail::try_with(self.state, self.now, transfer)?;
         if tail.end.epoch != claim.epoch {
             return Err(format!("the records lack a seal of epoch {}", claim.epoch));
         }
@@ -267,7 +189,7 @@ impl Decider<'_> {
     /// The next change that an inherited partition needs. Kafka's leader may have been deposed
     /// between the record of a broker and those of its partitions.
     pub(in crate::decide) fn mended(&self, slot: Slot) -> Option<Row> {
-        let row = self.state.partitions.get(slot)?;
+        let row = self.partitions().get(slot)?;
         let lists = row.lists();
         if lists.has_eligible() || lists.recovering {
             let mut next = lists.to_replicas();
@@ -300,13 +222,13 @@ impl Decider<'_> {
     /// keep the replicas that have every message from leading. So it leaves before a fenced one does.
     fn unfit_follower(&self, row: &Row) -> Option<BrokerId> {
         let (state, lists) = (self.state, row.lists());
-        let checks_directories = state.rules.has(Rule::InheritedDirectories);
+        let checks_directories = state.rules().has(Rule::InheritedDirectories);
         let has_heir = lists.isr.len() > 1
             || (checks_directories && state.keeps_elr() && !lists.elr.is_empty());
         let followers =
             || lists.isr.iter().copied().filter(|id| has_heir && lists.leader != Some(*id));
         (followers().find(|id| checks_directories && !state.is_online(row, *id)))
-            .or_else(|| followers().find(|id| !state.brokers.is_active(*id)))
+            .or_else(|| followers().find(|id| !state.broker_table().is_active(*id)))
     }
 }
 

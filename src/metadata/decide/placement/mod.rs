@@ -1,6 +1,6 @@
 //! The choice of brokers for new partitions.
 //!
-//! Usually the proposer chooses, with `State::placed`, and the log contains the result. A later
+//! Usually the proposer chooses, with `DryRun::placed`, and the log contains the result. A later
 //! release can then place differently without a new version. The machine chooses only if the
 //! command contains counts. Its choice is a rule of the version, and must never change.
 //!

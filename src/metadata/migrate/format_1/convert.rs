@@ -13,7 +13,7 @@ use yakt_base::codec::encode_versioned;
 use yakt_base::machine::Timestamp;
 use yakt_base::machine::predecessor::Converted;
 
-use super::State;
+use super::LegacyState;
 use super::layout::{self, Broker, Code, Partition, Producer, Remembered};
 use crate::{
     Epoch, LeaderEpoch, PartitionEpoch, PartitionRecord, ProducerId, ProducerIdsRecord, Record,
@@ -26,7 +26,7 @@ const NONE: u8 = 0;
 /// The broker epoch of each incarnation.
 struct BrokerEpochs(BTreeMap<Uuid, RecordOffset>);
 
-pub(super) fn convert(state: &State) -> Converted {
+pub(super) fn convert(state: &LegacyState) -> Converted {
     let mut brokers: Vec<_> = state.brokers.values().chain(state.former_brokers.values()).collect();
     brokers.sort_by_key(|(stamp, _)| *stamp);
     let offsets = std::iter::successors(Some(RecordOffset::ZERO), |offset| Some(offset.next()));
@@ -46,7 +46,7 @@ pub(super) fn convert(state: &State) -> Converted {
 }
 
 /// The fields of a snapshot of format 4, in their order.
-fn written(state: &State, epochs: &BrokerEpochs) -> Vec<u8> {
+fn written(state: &LegacyState, epochs: &BrokerEpochs) -> Vec<u8> {
     let broker = |(stamp, broker): &(Timestamp, Broker)| (*stamp, epochs.broker(broker.clone()));
     let brokers: Vec<_> = state.brokers.values().map(broker).collect();
     let former: Vec<_> = state.former_brokers.values().map(broker).collect();

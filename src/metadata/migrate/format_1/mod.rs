@@ -33,7 +33,7 @@ const PRUNE_MAX: usize = 16;
 
 /// The state of release 0.1.0. Topics and partitions are in the order of their creation.
 #[derive(Debug, Default)]
-pub(crate) struct State {
+pub(crate) struct LegacyState {
     last_stamp: Timestamp,
     /// The latest incarnation of each id.
     brokers: BTreeMap<BrokerId, (Timestamp, Broker)>,
@@ -49,7 +49,7 @@ pub(crate) struct State {
     index: Index,
 }
 
-/// The keys of the lists in a [`State`].
+/// The keys of the lists in a [`LegacyState`].
 #[derive(Debug, Default)]
 struct Index {
     topics: BTreeMap<Uuid, usize>,
@@ -58,7 +58,7 @@ struct Index {
     outcomes: BTreeMap<String, Timestamp>,
 }
 
-impl State {
+impl LegacyState {
     /// The state in `snapshot`, or the empty one.
     pub(crate) fn decode(snapshot: Option<&[u8]>) -> Result<Self, DecodeError> {
         let Some(snapshot) = snapshot else { return Ok(Self::default()) };
@@ -118,7 +118,7 @@ impl State {
     }
 }
 
-impl Predecessor for State {
+impl Predecessor for LegacyState {
     fn apply(&mut self, proposal: &Proposal) -> Result<Timestamp, DecodeError> {
         let change = decode(proposal.command.as_deref().unwrap_or_default())?;
         let clock = proposal.clock.min(Timestamp::from_micros(CLOCK_MAX_MICROS));

@@ -1,6 +1,6 @@
 //! How release 0.1.0 applied a command.
 
-use super::State;
+use super::LegacyState;
 use super::layout::{
     Broker, Change, Code, Lists, NewPartition, Partition, PartitionRecord, Producer, Record,
     Registration, RegistrationChange, Rejection, Topic, Update,
@@ -19,7 +19,7 @@ fn preferred_leader(lists: &Lists) -> Option<BrokerId> {
     lists.replicas.iter().copied().find(|id| lists.isr.contains(id))
 }
 
-impl State {
+impl LegacyState {
     /// Applies `change` at the last stamp.
     pub(super) fn change(&mut self, change: &Change) -> Result<Option<Record>, Rejection> {
         let record = match change {

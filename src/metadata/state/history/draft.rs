@@ -115,16 +115,20 @@ impl Draft {
     }
 }
 
-impl State {
+/// Opens the event of a command, notes its changes, and adds it to the history.
+pub(crate) struct EventDrafter<'a>(pub(crate) &'a mut State);
+
+impl EventDrafter<'_> {
     /// Whether the active version has a history.
     const fn keeps_history(&self) -> bool {
-        self.rules.has(Rule::History)
+        self.0.rules.has(Rule::History)
     }
 
     /// Begins the event of a command, before that changes anything.
-    pub(crate) fn open_event(&mut self, Submission { command, author, .. }: &Submission) {
+    pub(crate) fn open(&mut self, Submission { command, author, .. }: &Submission) {
         let author = author.as_ref().map(Author::borrowed);
-        let Some(mut draft) = self.subject(command).and_then(|it| self.draft_of(it, author)) else {
+        let Some(mut draft) = Subject::of(self.0, command).and_then(|it| self.draft_of(it, author))
+        else {
             return;
         };
         match command {
@@ -134,35 +138,35 @@ impl State {
                 draft.add("reason", None, Some(reason));
             }
             Command::Job(JobChange::ForceMove(_)) => draft.add("force", None, Some("true")),
-            Command::Job(_) => draft.jobs = Some(Arc::clone(&self.jobs)),
+            Command::Job(_) => draft.jobs = Some(Arc::clone(&self.0.jobs)),
             Command::Switch { .. } => {
-                draft.jobs = Some(Arc::clone(&self.jobs));
+                draft.jobs = Some(Arc::clone(&self.0.jobs));
                 draft.offset = None;
             }
             Command::AlterGuardRails(change) => {
-                draft.note_guard_rails(self.guard_rails(), &self.guard_rails().with(change));
+                draft.note_guard_rails(self.0.guard_rails(), &self.0.guard_rails().with(change));
             }
             Command::SetElectionRule(rule) => {
-                draft.compare("rule", Some(self.election_rule().as_str()), Some(rule.as_str()));
+                draft.compare("rule", Some(self.0.election_rule().as_str()), Some(rule.as_str()));
             }
             Command::DismissBroker(_) => draft.offset = None,
             _ => {}
         }
-        self.draft = Some(draft);
+        self.0.draft = Some(draft);
     }
 
     /// Adds the event of an upgrade. Its log entry names no caller.
     pub(crate) fn record_upgrade(&mut self, stamp: Timestamp, before: Version, after: Version) {
-        if !self.rules.has(Rule::RecordedUpgrades) {
+        if !self.0.rules.has(Rule::RecordedUpgrades) {
             return;
         }
         let subject = Subject { action: Action::Upgrade, lane: Lane::Removals, object: CLUSTER };
-        self.draft = self.draft_of(subject, None).map(|mut draft| {
+        self.0.draft = self.draft_of(subject, None).map(|mut draft| {
             draft.compare("format", Some(before.format), Some(after.format));
             draft.compare("machine", Some(before.machine), Some(after.machine));
             draft
         });
-        self.close_event(stamp, true);
+        self.close(stamp, true);
     }
 
     fn draft_of(&self, subject: Subject<'_>, author: Option<Author<&str>>) -> Option<Draft> {
@@ -190,8 +194,8 @@ impl State {
                     | Action::AlterHealing
             ),
             topics: Topics::default(),
-            offset: Some(self.next_offset),
-            partitions: self.partitions.len(),
+            offset: Some(self.0.next_offset),
+            partitions: self.0.partitions.len(),
             total: None,
         };
         draft.append(&Head { action, kind, name: &shortened(&name), author });
@@ -200,18 +204,18 @@ impl State {
     }
 
     /// Keeps the open event if its command was accepted, and has changed something.
-    pub(crate) fn close_event(&mut self, stamp: Timestamp, is_accepted: bool) {
-        self.unclean.forget_old(stamp);
-        let Some(mut draft) = self.draft.take().filter(|_| is_accepted) else { return };
+    pub(crate) fn close(&mut self, stamp: Timestamp, is_accepted: bool) {
+        self.0.unclean.forget_old(stamp);
+        let Some(mut draft) = self.0.draft.take().filter(|_| is_accepted) else { return };
         if let Some(before) = draft.jobs.take() {
-            draft.put_jobs_first(&before, &self.jobs);
+            draft.put_jobs_first(&before, &self.0.jobs);
         }
         let is_only_throttle = draft.action == Action::AdvanceJob && draft.counts.partitions == 0;
-        if draft.fields == 0 && (is_only_throttle || draft.offset == Some(self.next_offset)) {
+        if draft.fields == 0 && (is_only_throttle || draft.offset == Some(self.0.next_offset)) {
             return;
         }
         // A deleted partition has no entry.
-        let grown = self.partitions.len().abs_diff(draft.partitions);
+        let grown = self.0.partitions.len().abs_diff(draft.partitions);
         draft.counts.partitions = draft.counts.partitions.max(grown);
         if let Some(total) = draft.total.map(|it| it as usize) {
             draft.compare("partitions", total.checked_sub(grown), Some(total));
@@ -221,13 +225,13 @@ impl State {
         let lane = if is_unclean { Lane::Unclean } else { draft.lane };
         let text = Bytes::copy_from_slice(&draft.text);
         let event = Event { stamp, counts: draft.counts, text };
-        let is_fair = self.rules.has(Rule::FairHistory);
+        let is_fair = self.0.rules.has(Rule::FairHistory);
         let lane = if is_fair && draft.changes_nothing() { Lane::Routine } else { lane };
         // The search for repeats reads the whole lane, which the most frequent commands must not.
         let is_frequent = matches!(draft.action, Action::CreateTopic | Action::DeleteTopic);
         if is_fair && lane != Lane::Routine && !is_frequent {
-            self.history.0[lane as usize].thin_repeats_of(&event);
+            self.0.history.0[lane as usize].thin_repeats_of(&event);
         }
-        self.history.0[lane as usize].push(event);
+        self.0.history.0[lane as usize].push(event);
     }
 }

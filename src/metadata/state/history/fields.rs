@@ -1,15 +1,19 @@
-//! The old and new values in each entry. No secret gets past this file.
+//! The old and new values in each entry, and in the objects that no record describes: jobs, cordons,
+//! healing and guard rails. No secret gets past this file.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 
 use super::subject::{acl_resource, of_configs, text_of};
-use super::{Action, Draft};
+use super::{Action, Draft, EventDrafter};
 use crate::security::acl;
+use crate::state::jobs::Jobs;
 use crate::state::{Entry, KafkaMode, Row, Slot, State};
 use crate::value::HIDDEN;
 use crate::{
-    BrokerId, BrokerStatus, ConfigRecord, ConfigResource, ConfigValue, LogEnd, Record,
-    RegisterBrokerRecord, ScramMechanism, SecurityRecord, is_secret,
+    BrokerId, BrokerStatus, ConfigRecord, ConfigResource, ConfigValue, GuardRails, Harm, Healing,
+    JobGoal, JobScope, LogEnd, Record, RegisterBrokerRecord, ScramMechanism, SecurityRecord,
+    is_secret,
 };
 
 /// Items with commas between them.
@@ -27,33 +31,35 @@ impl<T: Display> Display for List<'_, T> {
     }
 }
 
-impl State {
+impl EventDrafter<'_> {
     /// Notes the change that `entry` is about to make.
-    pub(in crate::state) fn note_in_history(&mut self, entry: &Entry) {
+    pub(in crate::state) fn note_entry(&mut self, entry: &Entry) {
         if let Entry::Partition(partition) = entry {
-            return self.note_row_in_history(&partition.row);
+            return self.note_row(&partition.row);
         }
-        if let Some(mut draft) = self.draft.take() {
-            draft.note(self, entry);
-            self.draft = Some(draft);
+        if let Some(mut draft) = self.0.draft.take() {
+            draft.note(self.0, entry);
+            self.0.draft = Some(draft);
         }
     }
 
     /// Notes the logs that were compared for the election of a partition.
-    pub(crate) fn note_logs_in_history(&mut self, slot: Slot, logs: &[(BrokerId, Option<LogEnd>)]) {
-        let Some(draft) = self.draft.as_mut().filter(|_| !logs.is_empty()) else { return };
-        let row = self.partitions.row(slot);
+    pub(crate) fn note_logs(&mut self, slot: Slot, logs: &[(BrokerId, Option<LogEnd>)]) {
+        let state = &mut *self.0;
+        let Some(draft) = state.draft.as_mut().filter(|_| !logs.is_empty()) else { return };
+        let row = state.partitions.row(slot);
         let texts = logs.iter().map(|(id, end)| match end {
             Some(end) => format!("broker {id} ({end})"),
             None => format!("broker {id} (no answer)"),
         });
-        let name = format!("{}-{} logs", self.topics[row.topic()].fields.name, row.partition_id());
+        let name = format!("{}-{} logs", state.topics[row.topic()].fields.name, row.partition_id());
         draft.add(&name, None, Some(&texts.collect::<Vec<_>>().join(", ")));
     }
 
     /// Large commands only count here, unless an election may be unclean.
-    fn note_row_in_history(&mut self, row: &Row) {
-        let is_listed = self.draft.as_mut().is_some_and(|draft| {
+    fn note_row(&mut self, row: &Row) {
+        let state = &mut *self.0;
+        let is_listed = state.draft.as_mut().is_some_and(|draft| {
             draft.counts.partitions += 1;
             draft.lists_partitions
         });
@@ -61,13 +67,13 @@ impl State {
         if !is_listed && !after.recovering {
             return;
         }
-        let Some(slot) = self.partitions.slot(row.topic(), id) else { return };
-        let (before, topic) = (self.partitions.row(slot).lists(), &self.topics[row.topic()]);
-        let is_unclean = after.follows_uncleanly(&before, self.rules);
+        let Some(slot) = state.partitions.slot(row.topic(), id) else { return };
+        let (before, topic) = (state.partitions.row(slot).lists(), &state.topics[row.topic()]);
+        let is_unclean = after.follows_uncleanly(&before, state.rules);
         if is_unclean {
-            self.unclean.note(topic, row);
+            state.unclean.note(topic, row);
         }
-        let (Some(draft), name) = (&mut self.draft, &topic.fields.name) else { return };
+        let (Some(draft), name) = (&mut state.draft, &topic.fields.name) else { return };
         if is_unclean || is_listed {
             draft.note_topic(name.as_str());
         }
@@ -223,4 +229,79 @@ impl Draft {
             }
         }
     }
+
+    pub(super) fn note_guard_rails(&mut self, before: &GuardRails, after: &GuardRails) {
+        self.compare(
+            "minReplicationFactor",
+            before.min_replication_factor,
+            after.min_replication_factor,
+        );
+        self.compare("maxPartitions", before.max_partitions, after.max_partitions);
+        self.note_members("protected topic", &before.protected_topics, &after.protected_topics);
+    }
+
+    pub(super) fn note_jobs(&mut self, before: &Jobs, after: &Jobs) {
+        for (id, job) in &after.all {
+            let old = before.all.get(id);
+            self.compare(
+                format_args!("job {id}"),
+                old.map(|it| it.state.as_str()),
+                Some(job.state.as_str()),
+            );
+            self.compare("throttle", old.and_then(|it| it.throttle), job.throttle);
+            if let (None, JobGoal::Replicate { factor, .. }) = (old, &job.goal) {
+                self.compare("wanted replicas", None, Some(factor));
+            }
+            let Some(old) = old else {
+                self.compare("scope", None, job.goal.scope().map(JobScope::as_str));
+                self.compare("reason", None, job.cause.as_ref());
+                continue;
+            };
+            self.compare("maxMoves", Some(old.max_moves), Some(job.max_moves));
+            self.compare("replanAfterMs", Some(old.replan_after_ms), Some(job.replan_after_ms));
+            if old.state != job.state {
+                self.compare("reason", None, job.outlook.reason.as_ref());
+                let crowded = Some(job.outlook.fewer_racks).filter(|count| *count > 0);
+                self.compare("moves into fewer racks", None, crowded);
+            }
+        }
+        self.note_members("cordoned broker", &before.cordons, &after.cordons);
+        self.note_healing(&before.healing, &after.healing);
+    }
+
+    fn note_healing(&mut self, before: &Healing, after: &Healing) {
+        let state = |it: &Healing| match (it.is_on, it.is_suspended) {
+            (false, _) => Some("off"),
+            (true, false) => Some("on"),
+            (true, true) => Some("suspended"),
+        };
+        self.compare("healing", state(before), state(after));
+        self.compare("healing afterMs", Some(before.after_ms), Some(after.after_ms));
+        self.compare("healing throttle", Some(before.throttle), Some(after.throttle));
+        self.compare("healing maxMoves", Some(before.max_moves), Some(after.max_moves));
+        self.compare("healing maxDown", before.max_down, after.max_down);
+        self.note_members("broker in maintenance", &before.maintenance, &after.maintenance);
+        self.compare("healing holds back", before.hold.as_ref(), after.hold.as_ref());
+        let cancelled = |it: &Healing| it.cancelled.iter().map(name_of).collect();
+        self.note_members::<String>("not to be healed", &cancelled(before), &cancelled(after));
+        for harm in before.obstacles.keys().chain(after.obstacles.keys()).collect::<BTreeSet<_>>() {
+            let name = format!("cannot heal {}", name_of(harm));
+            self.compare(name, before.obstacles.get(harm), after.obstacles.get(harm));
+        }
+    }
+
+    fn note_members<T: Display + Ord>(
+        &mut self,
+        name: &str,
+        before: &BTreeSet<T>,
+        after: &BTreeSet<T>,
+    ) {
+        for member in before.symmetric_difference(after) {
+            self.compare(name, before.get(member), after.get(member));
+        }
+    }
+}
+
+fn name_of((scope, broker): &Harm) -> String {
+    broker.map_or_else(|| scope.as_str().to_owned(), |id| format!("{} {id}", scope.as_str()))
 }

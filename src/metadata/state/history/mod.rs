@@ -6,12 +6,9 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `words` | the names of actions and of kinds of objects |
-//! | `subject` | the action and the object of each command |
+//! | `subject` | the names of actions and of kinds of objects, and those of each command |
 //! | `draft` | the event of the command that is being applied |
-//! | `fields` | the old and new values in each entry, without secrets |
-//! | `repeats` | the limit on the events of one repeated change |
-//! | `unrecorded` | the same for jobs, cordons and guard rails |
+//! | `fields` | the old and new values in each entry, job and guard rail, without secrets |
 //! | `topics` | the topics whose values do not fit into an event |
 //! | `unclean` | every recent unclean election, for the audit log |
 
@@ -24,22 +21,23 @@ use super::chunked::ChunkedList;
 
 mod draft;
 mod fields;
-mod repeats;
 mod subject;
 mod topics;
 mod unclean;
-mod unrecorded;
-mod words;
 
 pub(super) use self::draft::Draft;
+pub(crate) use self::draft::EventDrafter;
+pub use self::subject::{Action, Kind, Subject};
 pub(super) use self::unclean::UncleanElections;
-pub use self::words::{Action, Kind};
 
 /// Largest number of events in a lane.
 const LANE_EVENTS_MAX: usize = 5_000;
 
 /// Largest size of the texts in a lane.
 const LANE_BYTES_MAX: usize = 1 << 20;
+
+/// The repeats of one change may keep one part in this many of a full lane.
+const SHARE: usize = 10;
 
 /// A class of events. They push out only each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,6 +87,20 @@ impl Event {
         let (head, rest) = postcard::take_from_bytes(&self.text).ok()?;
         Some((head, fields_in(rest).take_while(|it| !topics::is_mention(it))))
     }
+
+    /// Whether both events have the same action and object, and change the same fields.
+    fn is_repeat_of(&self, other: &Self) -> bool {
+        self.read().zip(other.read()).is_some_and(|((one, fields), (other, others))| {
+            (one.action, one.kind, one.name) == (other.action, other.kind, other.name)
+                && fields.map(|it| it.0).eq(others.map(|it| it.0))
+        })
+    }
+
+    /// The encoded action and object, with which the text begins.
+    fn subject(&self) -> &[u8] {
+        let taken = postcard::take_from_bytes::<(Action, Kind, &str)>(&self.text);
+        &self.text[..taken.map_or(0, |(_, rest)| self.text.len() - rest.len())]
+    }
 }
 
 fn fields_in(mut text: &[u8]) -> impl Iterator<Item = Field<'_>> {
@@ -120,6 +132,34 @@ impl Ring {
         }
     }
 
+    /// If `event` does not fit, and its repeats exceed their share, drops the older half of them.
+    ///
+    /// Suppose that a script sets one default every minute. When the lane is full, the script's
+    /// events take far more than their share. Thinning them keeps all other events.
+    fn thin_repeats_of(&mut self, event: &Event) {
+        if self.events.len() < LANE_EVENTS_MAX && self.bytes + event.text.len() <= LANE_BYTES_MAX {
+            return;
+        }
+        let subject = event.subject();
+        let is_repeat = |it: &Event| it.text.starts_with(subject) && it.is_repeat_of(event);
+        let repeats = self.events.iter().filter(|it| is_repeat(it));
+        let (count, bytes) = repeats.fold((0, 0), |sum, it| (sum.0 + 1, sum.1 + it.text.len()));
+        if count <= LANE_EVENTS_MAX / SHARE && bytes <= LANE_BYTES_MAX / SHARE {
+            return;
+        }
+        let (mut surplus, mut kept) = (count / 2, Vec::new());
+        for old in self.events.iter() {
+            if surplus > 0 && is_repeat(old) {
+                surplus -= 1;
+                self.bytes -= old.text.len();
+                self.dropped = self.dropped.max(Some(old.stamp));
+            } else {
+                kept.push(old.clone());
+            }
+        }
+        self.events = kept.into();
+    }
+
     /// The events before `end`, newest first.
     pub(crate) fn before(&self, end: Timestamp) -> impl Iterator<Item = &Event> {
         (0..self.events.partition_point(|it| it.stamp < end)).rev().map(|at| &self.events[at])
@@ -129,7 +169,7 @@ impl Ring {
 const LANES: usize = Lane::Routine as usize + 1;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct History([Ring; LANES]);
+pub struct History([Ring; LANES]);
 
 /// The form of a [`History`] in a snapshot.
 pub(super) type WrittenHistory = [(Option<Timestamp>, Vec<Event>); LANES];
@@ -158,14 +198,5 @@ impl History {
             }
         }
         Ok(history)
-    }
-}
-
-#[cfg(any(test, feature = "inspect"))]
-impl super::State {
-    /// No record describes the history, so a replay of records lacks it.
-    #[must_use]
-    pub fn without_history(&self) -> Self {
-        Self { history: History::default(), ..self.clone() }
     }
 }

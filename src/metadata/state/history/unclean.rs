@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use yakt_base::machine::Timestamp;
 
+use crate::state::Row;
 use crate::state::chunked::ChunkedList;
 use crate::state::topics::TopicEntry;
-use crate::state::{Row, State};
 use crate::{BrokerId, PartitionId};
 
 /// The time for which the next leader can still log an election.
@@ -28,7 +28,7 @@ pub struct UncleanElection {
 
 /// Oldest first.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct UncleanElections(ChunkedList<UncleanElection>);
+pub struct UncleanElections(ChunkedList<UncleanElection>);
 
 impl UncleanElections {
     pub(super) fn note(&mut self, topic: &TopicEntry, row: &Row) {
@@ -44,15 +44,10 @@ impl UncleanElections {
             self.0.remove_first();
         }
     }
-}
 
-impl State {
     /// The recent unclean elections after `stamp`. The iterator holds no other part of the state.
-    pub fn unclean_elections_after(
-        &self,
-        stamp: Timestamp,
-    ) -> impl Iterator<Item = UncleanElection> + use<> {
-        let all = self.unclean.0.clone();
+    pub fn after(&self, stamp: Timestamp) -> impl Iterator<Item = UncleanElection> + use<> {
+        let all = self.0.clone();
         (all.partition_point(|it| it.stamp <= stamp)..all.len()).map(move |at| all[at].clone())
     }
 }

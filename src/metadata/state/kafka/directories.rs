@@ -120,7 +120,7 @@ impl Directories {
     }
 
     /// Checks that only existing replicas have an entry, and that none of them is at home.
-    pub(super) fn check(&self, partitions: &Partitions) -> Result<(), String> {
+    pub(in crate::state) fn check(&self, partitions: &Partitions) -> Result<(), String> {
         for (topic, moved) in &self.moved {
             let is_valid = |(&(id, broker), directory): (&Replica, &Uuid)| {
                 let row = partitions.slot(*topic, id).map(|slot| partitions.row(slot));

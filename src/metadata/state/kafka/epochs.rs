@@ -101,7 +101,7 @@ impl Epochs {
     }
 
     /// Checks the invariants, in a state whose next offset is `end`.
-    pub(super) fn check(&self, end: u64) -> Result<(), String> {
+    pub(in crate::state) fn check(&self, end: u64) -> Result<(), String> {
         let is_sound = self.starts.len() <= EPOCHS_MAX
             && self.starts.is_sorted_by(|a, b| a.0 < b.0 && a.1 < b.1)
             && self.starts.last().is_none_or(|(first, _)| *first < end);

@@ -4,6 +4,7 @@
 //! no offset, so watchers continue with a diff. The records come from outside, so one that
 //! contradicts the state is an error. The caller must then drop the state.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use yakt_base::machine::Timestamp;
@@ -15,8 +16,9 @@ use crate::state::invariants::check_shape;
 use crate::state::{BrokerEntry, Entry, Replicas, Row, State, Topics, kraft_version};
 use crate::{
     BrokerChange, BrokerId, BrokerStatus, Epoch, FEATURES, Fact, FeatureLevelRecord, Inherited,
-    PartitionChange, PartitionId, Piece, Position, ProducerIdBlockRecord, RackId, RecordOffset,
-    RegisterBrokerRecord, RemoveTopicRecord, SecurityProtocol, SecurityRecord, Stamped, Uuid,
+    Original, PartitionChange, PartitionId, Piece, Position, ProducerIdBlockRecord, RackId,
+    RecordOffset, RegisterBrokerRecord, RemoveTopicRecord, SecurityProtocol, SecurityRecord,
+    Stamped, TransferPiece, Uuid,
 };
 
 /// A closed broker for replicas whose broker is no longer registered.
@@ -40,10 +42,13 @@ fn stand_in(broker_id: BrokerId) -> RegisterBrokerRecord {
     }
 }
 
-impl State {
+/// Applies the records of another quorum to a state.
+pub struct Inheritor<'a>(pub(in crate::state) &'a mut State);
+
+impl Inheritor<'_> {
     /// Drops all objects, before the records of a snapshot that ends at `end`.
     pub fn clear_for_snapshot(&mut self, now: Timestamp, end: Position) {
-        let Some(old) = self.kafka.take() else { return };
+        let Some(old) = self.0.kafka.take() else { return };
         let mut kafka = KafkaMode::new(&old.cluster_id_text, old.first_offset, old.guarded_since);
         (kafka.controllers, kafka.succession, kafka.epochs) =
             (old.controllers, old.succession, old.epochs);
@@ -51,26 +56,60 @@ impl State {
         let own = &mut kafka.succession;
         (own.kept_from, own.settled_from, own.is_dynamic, own.zk_state) =
             (end.end, end.end, false, 0);
-        *self = Self {
-            rules: self.rules,
-            history: self.history.clone(),
-            jobs: Arc::clone(&self.jobs),
-            term: self.term,
-            work: self.work,
-            notes: self.notes.clone(),
+        *self.0 = State {
+            rules: self.0.rules,
+            history: self.0.history.clone(),
+            jobs: Arc::clone(&self.0.jobs),
+            term: self.0.term,
+            work: self.0.work,
+            notes: self.0.notes.clone(),
             last_change: now,
             next_offset: end.end.try_into().unwrap_or(RecordOffset::MAX),
             // No diff reaches back over this moment.
             topics: Topics::restore(now, Vec::new(), Vec::new(), now),
             kafka: Some(kafka),
-            ..Self::default()
+            ..State::default()
         };
         // In Kafka, a feature without a record is off.
         for name in FEATURES.iter().filter_map(|feature| feature.name.parse().ok()) {
             let fields = FeatureLevelRecord { name, feature_level: 0 };
-            self.apply_aside(now, Stamped { timestamp: now, fields }.into());
+            self.0.apply_aside(now, Stamped { timestamp: now, fields }.into());
         }
-        self.apply_aside(now, kraft_version(now).into());
+        self.0.apply_aside(now, kraft_version(now).into());
+    }
+
+    /// All pieces of the transfer whose last piece is `transfer`.
+    pub(crate) fn take_pieces(&mut self, transfer: &TransferPiece) -> VecDeque<Piece> {
+        let Some(kafka) = &mut self.0.kafka else { return VecDeque::new() };
+        kafka.succession.receive(transfer);
+        std::mem::take(&mut kafka.succession.inbox).1.into()
+    }
+
+    pub(super) fn apply_tail(&mut self, now: Timestamp) {
+        let tail = self.0.kafka.as_mut().and_then(|kafka| kafka.succession.tail.take());
+        for piece in tail.iter().flat_map(|tail| &tail.pieces) {
+            self.inherit_piece(now, piece).expect("the seal has tried these records on this state");
+        }
+    }
+
+    /// Appends one control batch in the present epoch: see [`Switch::Reseal`].
+    pub(super) fn reseal(
+        &mut self,
+        now: Timestamp,
+        records: &Piece,
+        fillers: u16,
+    ) -> Result<(), String> {
+        let epoch =
+            self.0.kafka().and_then(|it| it.epochs.of_term(self.0.term)).unwrap_or(i32::MAX);
+        for (record, count) in records.records()?.into_iter().zip([fillers, 1]) {
+            let original = record.original.map(|it| Original { epoch, ..it });
+            let record = Inherited { fact: Fact::Nothing, original };
+            (0..count).try_for_each(|_| self.inherit(now, record.clone()))?;
+        }
+        if let Some(kafka) = &mut self.0.kafka {
+            kafka.succession.takeover.resealed_at = self.0.next_offset.get();
+        }
+        Ok(())
     }
 
     pub(crate) fn inherit_piece(&mut self, now: Timestamp, piece: &Piece) -> Result<(), String> {
@@ -79,57 +118,52 @@ impl State {
 
     /// Applies the next record of the log, or of a snapshot.
     pub fn inherit(&mut self, now: Timestamp, record: Inherited) -> Result<(), String> {
-        let Position { epoch, end } = self.kafka_position();
+        let Position { epoch, end } = self.0.kafka_position();
         let Some(original) = record.original else {
             let entry = self.entry_for(now, record.fact);
-            self.apply_aside(
+            self.0.apply_aside(
                 now,
                 entry.map_err(|why| format!("in the snapshot at offset {end}, {why}"))?,
             );
             return Ok(());
         };
-        if original.epoch < epoch || self.next_offset == RecordOffset::MAX {
+        if original.epoch < epoch || self.0.next_offset == RecordOffset::MAX {
             return Err(format!("offset {end} cannot have the epoch {}", original.epoch));
         }
-        self.inheritor()?.epochs.note_epoch(end, original.epoch);
-        self.advance(now);
+        self.kafka_mut()?.epochs.note_epoch(end, original.epoch);
+        self.0.advance(now);
         let mut entry =
             self.entry_for(now, record.fact).map_err(|why| format!("at offset {end}, {why}"))?;
-        self.apply_entry(now, &mut entry, true);
-        self.log.push(
+        self.0.apply_entry(now, &mut entry, true);
+        self.0.log.push(
             now,
             Entry::Inherited(Arc::new((entry, original))),
-            Some(self.partitions.len()),
+            Some(self.0.partitions.len()),
         );
         Ok(())
     }
 
     /// Gives the brokers the session timeout of the fallbacks. Inherited ones never register again.
     pub(crate) fn renew_timeouts(&mut self, timestamp: Timestamp) {
+        let state = &mut *self.0;
         let session_timeout_ms =
-            self.fallbacks().session_timeout().filter(|_| self.has_inherited());
-        let stale = self.brokers().map(|it| &it.fields).filter(|it| {
+            state.fallbacks().session_timeout().filter(|_| state.has_inherited());
+        let stale = state.brokers().map(|it| &it.fields).filter(|it| {
             session_timeout_ms.is_some() && it.session_timeout_ms != session_timeout_ms
         });
         for before in stale.cloned().collect::<Vec<_>>() {
             let fields =
                 RegisterBrokerRecord { session_timeout_ms, epoch: before.epoch.next(), ..before };
-            self.apply_aside(timestamp, self.broker_entry(Stamped { timestamp, fields }.into()));
+            state.apply_aside(timestamp, state.broker_entry(Stamped { timestamp, fields }.into()));
         }
     }
 
-    pub(in crate::state) fn apply_aside(&mut self, now: Timestamp, mut entry: Entry) {
-        self.last_change = now;
-        self.log.hide(now);
-        self.apply_entry(now, &mut entry, true);
-    }
-
-    fn inheritor(&mut self) -> Result<&mut KafkaMode, String> {
-        self.kafka.as_mut().ok_or_else(|| "Kafka mode is off".to_owned())
+    fn kafka_mut(&mut self) -> Result<&mut KafkaMode, String> {
+        self.0.kafka.as_mut().ok_or_else(|| "Kafka mode is off".to_owned())
     }
 
     fn entry_for(&mut self, timestamp: Timestamp, fact: Fact) -> Result<Entry, String> {
-        let kafka = self.inheritor()?;
+        let kafka = self.kafka_mut()?;
         Ok(match fact {
             Fact::Nothing => Entry::Idle,
             Fact::Voters(voters) => {
@@ -145,18 +179,18 @@ impl State {
             }
             Fact::BrokerChange(change) => self.changed_broker(timestamp, change)?,
             Fact::Topic(fields) => {
-                if self.topics.number(&fields.uuid).is_some()
-                    || self.topics.named(fields.name.as_str()).is_some()
+                if self.0.topics.number(&fields.uuid).is_some()
+                    || self.0.topics.named(fields.name.as_str()).is_some()
                 {
                     return Err(format!("topic {} is created twice", fields.name));
                 }
                 Stamped { timestamp, fields }.into()
             }
             Fact::RemoveTopic(uuid) => {
-                let topic = self.topics.number(&uuid).ok_or("an unknown topic is deleted")?;
-                let ids = self.partitions.of_topic(topic, PartitionId::MIN).map(|(id, _)| id);
+                let topic = self.0.topics.number(&uuid).ok_or("an unknown topic is deleted")?;
+                let ids = self.0.partitions.of_topic(topic, PartitionId::MIN).map(|(id, _)| id);
                 let (name, partitions) =
-                    (self.topics[topic].fields.name.clone(), RemoveTopicRecord::ranges(ids));
+                    (self.0.topics[topic].fields.name.clone(), RemoveTopicRecord::ranges(ids));
                 Stamped { timestamp, fields: RemoveTopicRecord { uuid, name, partitions } }.into()
             }
             Fact::Partition(change) => self.inherited_partition(timestamp, change)?,
@@ -169,9 +203,9 @@ impl State {
             Fact::Feature(fields) => Stamped { timestamp, fields }.into(),
             Fact::ProducerIds { broker, broker_epoch, next: next_producer_id } => {
                 let broker = broker
-                    .and_then(|id| self.brokers.latest(id))
+                    .and_then(|id| self.0.brokers.latest(id))
                     .map_or(Uuid::nil(), |it| it.fields.uuid);
-                let first = self.producers.next_id().filter(|first| *first < next_producer_id);
+                let first = self.0.producers.next_id().filter(|first| *first < next_producer_id);
                 first.map_or(Entry::Idle, |first_producer_id| {
                     let fields = ProducerIdBlockRecord {
                         broker,
@@ -202,7 +236,7 @@ impl State {
 
     fn changed_broker(&mut self, now: Timestamp, change: BrokerChange) -> Result<Entry, String> {
         let id = change.id;
-        let live = self.brokers.latest(id).filter(|it| !it.fields.is_closed());
+        let live = self.0.brokers.latest(id).filter(|it| !it.fields.is_closed());
         let mut next = live.ok_or_else(|| format!("broker {id} is not registered"))?.fields.clone();
         next.in_controlled_shutdown |= change.begins_shutdown;
         next.log_dirs = change.log_dirs.unwrap_or(next.log_dirs);
@@ -212,7 +246,7 @@ impl State {
             Some(false) => BrokerStatus::Alive,
             None => next.broker_status,
         };
-        let before = self.inheritor()?.cordoned_directories(id).map(Vec::from);
+        let before = self.kafka_mut()?.cordoned_directories(id).map(Vec::from);
         self.inherited_broker(now, next, change.cordoned.or(before).filter(|_| !change.is_closed))
     }
 
@@ -225,6 +259,7 @@ impl State {
         let id = next.broker_id;
         self.check_inherited(&next).map_err(|why| format!("broker {id} {why}"))?;
         if self
+            .0
             .brokers
             .latest(id)
             .is_some_and(|it| it.fields.uuid != next.uuid && !it.fields.is_closed())
@@ -233,11 +268,11 @@ impl State {
                 now,
                 BrokerChange { id, is_closed: true, ..BrokerChange::default() },
             )?;
-            self.apply_aside(now, closed);
+            self.0.apply_aside(now, closed);
         }
-        next.epoch = self.brokers.latest(id).map_or(Epoch::ZERO, |it| it.fields.epoch.next());
+        next.epoch = self.0.brokers.latest(id).map_or(Epoch::ZERO, |it| it.fields.epoch.next());
         next.session_timeout_ms =
-            next.session_timeout_ms.map(|it| self.fallbacks().session_timeout().unwrap_or(it));
+            next.session_timeout_ms.map(|it| self.0.fallbacks().session_timeout().unwrap_or(it));
         next.in_controlled_shutdown &= !next.is_closed();
         if next.in_controlled_shutdown && next.broker_status == BrokerStatus::Alive {
             next.broker_status = BrokerStatus::Unfenced;
@@ -249,6 +284,7 @@ impl State {
     }
 
     fn check_inherited(&self, next: &RegisterBrokerRecord) -> Result<(), String> {
+        let state = &*self.0;
         let RegisterBrokerRecord { uuid, broker_id, broker_epoch, log_dirs, .. } = next;
         for (items, count, max) in [
             ("listeners", next.listeners.len(), LISTENERS_MAX),
@@ -259,23 +295,23 @@ impl State {
                 return Err(format!("has {count} {items}, more than {max}"));
             }
         }
-        let before = self.brokers.latest(*broker_id).map(|it| &it.fields);
+        let before = state.brokers.latest(*broker_id).map(|it| &it.fields);
         let is_same = before.is_some_and(|it| it.uuid == *uuid);
         // Kafka remembers only the latest incarnation. So a delayed registration of process A can
         // replace process B, which has replaced A.
         let is_refused = |earlier: &BrokerEntry| {
-            earlier.fields.broker_id != *broker_id || !self.rules.has(Rule::ReturningIncarnations)
+            earlier.fields.broker_id != *broker_id || !state.rules.has(Rule::ReturningIncarnations)
         };
-        if !is_same && self.brokers.get(&(*uuid).into()).is_some_and(is_refused) {
+        if !is_same && state.brokers.get(&(*uuid).into()).is_some_and(is_refused) {
             return Err(format!("has the incarnation {uuid} of an earlier registration"));
         }
         let min = before.map_or(0, |it| it.broker_epoch.get() + u64::from(!is_same));
-        if !(min..self.next_offset.get()).contains(&broker_epoch.get()) {
+        if !(min..state.next_offset.get()).contains(&broker_epoch.get()) {
             return Err(format!("cannot have the epoch {broker_epoch}"));
         }
         let is_taken = |(n, dir): (usize, &Uuid)| {
             log_dirs[..n].contains(dir)
-                || self.brokers.owner_of_dir(dir).is_some_and(|it| it != *broker_id)
+                || state.brokers.owner_of_dir(dir).is_some_and(|it| it != *broker_id)
         };
         if log_dirs.iter().enumerate().any(is_taken) {
             return Err("has a log directory whose id is not unique".to_owned());
@@ -288,10 +324,11 @@ impl State {
         now: Timestamp,
         mut change: PartitionChange,
     ) -> Result<Entry, String> {
-        let topic = self.topics.number(&change.topic).ok_or("a partition has no topic")?;
-        let (id, name) = (change.id, self.topics[topic].fields.name.clone());
+        let topic = self.0.topics.number(&change.topic).ok_or("a partition has no topic")?;
+        let (id, name) = (change.id, self.0.topics[topic].fields.name.clone());
         let refused = |why: &str| format!("partition {id} of {name}: {why}");
-        let before = self.partitions.slot(topic, id).map(|slot| self.partitions.row(slot).clone());
+        let before =
+            self.0.partitions.slot(topic, id).map(|slot| self.0.partitions.row(slot).clone());
         let known = before.as_ref().map(|row| (row.partition_epoch(), row.leader_epoch()));
         let epochs = match (change.epochs, known) {
             (Some(new), Some(old)) if new.0 < old.0 || new.1 < old.1 => {
@@ -313,13 +350,13 @@ impl State {
         let row = Row::new(topic, id, now, &next).with_epochs(epochs);
         check_shape(&row.lists()).map_err(|why| refused(&why))?;
         for id in &next.all {
-            if self.brokers.latest(*id).is_none() {
+            if self.0.brokers.latest(*id).is_none() {
                 let entry = self.inherited_broker(now, stand_in(*id), None)?;
-                self.apply_aside(now, entry);
+                self.0.apply_aside(now, entry);
             }
         }
         // Below level 17, records name no directories. Kafka then uses the nil id.
-        let all = &self.inheritor()?.directories;
+        let all = &self.kafka_mut()?.directories;
         let kept = |id: &BrokerId| {
             before
                 .as_ref()
@@ -330,48 +367,30 @@ impl State {
         if directories.len() != next.all.len() {
             return Err(refused("its directories do not match its replicas"));
         }
-        let mut entry = self.partition_entry(row);
+        let mut entry = self.0.partition_entry(row);
         if let Entry::Partition(partition) = &mut entry {
             partition.moved = Some(directories.into());
         }
         Ok(entry)
     }
 
-    /// The leader and the lists of a partition, as a change that names them all.
-    pub fn partition_lists(&self, (topic, id): (Uuid, PartitionId)) -> Option<PartitionChange> {
-        let slot = self.partitions.slot(self.topics.number(&topic)?, id)?;
-        let lists = self.partitions.row(slot).lists().to_replicas();
-        Some(PartitionChange {
-            topic,
-            id,
-            leader: Some(lists.leader),
-            replicas: Some(lists.all),
-            isr: Some(lists.isr),
-            removing: Some(lists.removing),
-            adding: Some(lists.adding),
-            elr: Some(lists.elr),
-            last_known_elr: Some(Vec::from_iter(lists.last_leader)),
-            ..PartitionChange::default()
-        })
-    }
-
     fn clear_eligible(&mut self, now: Timestamp, name: &str) {
-        let topic = self.topics.by_name().get(name);
+        let topic = self.0.topics.by_name().get(name);
         let slots: Vec<_> = match topic {
             Some(topic) => {
-                self.partitions.of_topic(*topic, PartitionId::MIN).map(|it| it.1).collect()
+                self.0.partitions.of_topic(*topic, PartitionId::MIN).map(|it| it.1).collect()
             }
-            None if name.is_empty() => self.partitions.with_eligible().collect(),
+            None if name.is_empty() => self.0.partitions.with_eligible().collect(),
             None => Vec::new(),
         };
         for slot in slots {
-            let row = self.partitions.row(slot);
+            let row = self.0.partitions.row(slot);
             if row.lists().has_eligible() {
                 let next =
                     Replicas { elr: Vec::new(), last_leader: None, ..row.lists().to_replicas() };
-                self.apply_aside(
+                self.0.apply_aside(
                     now,
-                    self.partition_entry(row.changed(now, row.leader_epoch(), &next)),
+                    self.0.partition_entry(row.changed(now, row.leader_epoch(), &next)),
                 );
             }
         }

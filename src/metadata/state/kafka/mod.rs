@@ -10,7 +10,8 @@ use yakt_base::machine::{Since, Timestamp};
 use self::directories::{Directories, WrittenDirectories};
 use self::epochs::Epochs;
 use self::security::Security;
-use super::{Entry, PartitionEntry, Row, Slot, State};
+use super::{Entry, PartitionEntry, Slot, State};
+use crate::command::Concealer;
 use crate::migrate::rules::Rule;
 use crate::record::Controllers;
 use crate::{
@@ -24,16 +25,20 @@ mod directories;
 mod divergence;
 mod epochs;
 mod inherit;
-mod redact;
 mod reimport;
 mod resume;
 mod security;
+mod status;
 mod succession;
 mod takeover;
 
 pub use self::divergence::Divergence;
-pub(crate) use self::succession::Tail;
+pub(crate) use self::divergence::unfinished_rescue;
+pub use self::inherit::Inheritor;
+pub use self::reimport::has_leapt_since;
+pub(crate) use self::resume::{first_epochs, resume_after_loss, skipped_producer_ids};
 pub use self::succession::{Phase, Succession};
+pub(crate) use self::succession::{PhaseSwitch, Tail, seal_uses};
 pub use self::takeover::{SealProof, seal_end};
 
 type ClientConfigs = OrdMap<ClientResource, BTreeMap<ConfigName, ConfigValue>>;
@@ -187,6 +192,30 @@ impl KafkaMode {
         }
     }
 
+    /// Replaces the secrets of Kafka mode.
+    pub(super) fn conceal(&mut self, concealer: &mut dyn Concealer) {
+        for (resource, configs) in self.configs.clone() {
+            for (name, value) in configs {
+                let mut it = ClientConfig { resource: resource.clone(), name, value: Some(value) };
+                concealer.client_config(&mut it);
+                self.replay_config(&it);
+            }
+        }
+        let mut security =
+            Security { repeats_users: self.security.repeats_users, ..Security::default() };
+        for mut record in self.security.records() {
+            concealer.security(&mut record);
+            security.replay(record);
+        }
+        for mut token in self.security.tokens.values().cloned() {
+            concealer.token(Arc::make_mut(&mut token));
+            security.replay_token(token, true);
+        }
+        self.security = security;
+        let tail = self.succession.tail.iter_mut().flat_map(|it| &mut Arc::make_mut(it).pieces);
+        tail.chain(&mut self.succession.inbox.1).for_each(|piece| concealer.piece(piece));
+    }
+
     pub(super) fn written(&self) -> WrittenKafkaMode {
         WrittenKafkaMode {
             cluster_id: self.cluster_id_text.to_string(),
@@ -231,9 +260,11 @@ impl KafkaMode {
 }
 
 impl State {
-    /// The state for Kafka's brokers, if the cluster serves them.
-    pub const fn kafka(&self) -> Option<&KafkaMode> {
-        self.kafka.as_ref()
+    /// A shadow of the cluster `id` that has no record yet.
+    pub fn shadow_of(id: &str, now: Timestamp) -> Self {
+        let mut state = Self::new();
+        PhaseSwitch(&mut state).begin_shadow(id, now);
+        state
     }
 
     /// Turns Kafka mode on. The offsets skip ahead, so that they differ from those of every earlier
@@ -244,6 +275,20 @@ impl State {
             KafkaMode::new(id, self.next_offset, self.rules.has(Rule::SafeConfigs).then_some(now));
         kafka.directories.adopt(&self.brokers);
         self.kafka = Some(kafka);
+    }
+
+    /// Makes the next restore of this state a rescue. `epoch` is the highest one in its sources.
+    pub fn declare_rescue(&mut self, epoch: i32) {
+        let (last, now) = (self.kafka_position().epoch, self.last_change);
+        let claimed = match self.phase() {
+            Phase::Sealing(claim) | Phase::Returning(claim) => claim.epoch,
+            Phase::Frozen(epoch) | Phase::Rescuing(epoch) => epoch,
+            Phase::Leading | Phase::Shadow | Phase::Standing => 0,
+        };
+        self.inheritor().apply_tail(now);
+        if let Some(kafka) = &mut self.kafka {
+            kafka.succession.enter(Phase::Rescuing(epoch.max(last).max(claimed)));
+        }
     }
 
     /// Gives the offsets from `offset` on the epoch of the present command.
@@ -313,6 +358,20 @@ impl State {
         }
     }
 
+    /// Sets the controllers without an entry, while the offsets belong to Kafka.
+    pub(crate) fn set_controllers(&mut self, controllers: &Controllers) {
+        if let Some(kafka) = &mut self.kafka {
+            kafka.controllers = Arc::clone(controllers);
+        }
+    }
+
+    /// Notes that [`Rule::SafeConfigs`] checks the configs from `now` on, unless it did so before.
+    pub(crate) fn begin_guarding_configs(&mut self, now: Timestamp) {
+        if let Some(kafka) = self.kafka.as_mut().filter(|_| self.rules.has(Rule::SafeConfigs)) {
+            kafka.guarded_since.get_or_insert(now);
+        }
+    }
+
     /// Moves a replica to a directory. The caller then replays the partition.
     pub(crate) fn assign_directory(&mut self, slot: Slot, broker: BrokerId, directory: Uuid) {
         if let Some(kafka) = &mut self.kafka {
@@ -320,79 +379,37 @@ impl State {
         }
     }
 
-    /// Whether the log directory of a replica works. Always true outside Kafka mode.
-    pub(crate) fn is_online(&self, row: &Row, broker: BrokerId) -> bool {
-        let Some(kafka) = &self.kafka else { return true };
-        self.is_working(kafka.directories.of(row, broker), broker)
+    pub fn set_divergence(&mut self, broker: BrokerId, divergence: Option<Divergence>) {
+        if let Some(kafka) = self.kafka.as_mut().filter(|_| self.rules.has(Rule::ComparedLogs)) {
+            kafka.diverged.remove(&broker);
+            kafka.diverged.extend(divergence.map(|it| (broker, it)));
+        }
     }
 
-    fn is_working(&self, directory: Uuid, broker: BrokerId) -> bool {
-        directories::is_unknown(directory) || self.brokers.owner_of_dir(&directory) == Some(broker)
-    }
-
-    /// Whether the log directory of a replica is known. Never true outside Kafka mode.
-    pub(crate) fn knows_directory(&self, row: &Row, broker: BrokerId) -> bool {
-        self.kafka()
-            .is_some_and(|kafka| !directories::is_unknown(kafka.directories.of(row, broker)))
-    }
-
-    /// Whether all log directories of a broker are cordoned. It then gets no new replicas.
-    pub fn is_cordoned(&self, broker: BrokerId) -> bool {
-        let Some(cordoned) = self.kafka().and_then(|kafka| kafka.cordoned_directories(broker))
+    /// Awaits the brokers from before the last restore or recovery, which version 2 may have made.
+    pub(crate) fn await_brokers(&mut self) {
+        let Some(kafka) = self.kafka.as_mut().filter(|_| self.rules.has(Rule::AwaitedBrokers))
         else {
-            return false;
+            return;
         };
-        let all = self.brokers.latest(broker).map_or(&[][..], |it| &it.fields.log_dirs);
-        !all.is_empty() && all.iter().all(|directory| cordoned.contains(directory))
+        let all = self.brokers.by_id().values().map(|it| &it.fields);
+        kafka.awaited = all
+            .filter(|it| !it.is_closed() && kafka.is_lost(it.broker_epoch))
+            .map(|it| it.broker_id)
+            .collect();
     }
 
-    /// Whether a replica may lead, provided that it is in sync.
-    pub(crate) fn can_lead(&self, row: &Row, broker: BrokerId) -> bool {
-        self.brokers.is_active(broker)
-            && self.is_online(row, broker)
-            && (!(self.misses_records(broker) || self.is_held(row))
-                || row.lists().leader == Some(broker))
+    /// Notes that Kafka's controllers or an earlier version have written the log so far. Brokers
+    /// may drop SCRAM users when they replay it: see `decide/security.rs`.
+    pub(crate) fn doubt_users(&mut self) {
+        if let Some(kafka) = self.kafka.as_mut().filter(|_| self.rules.has(Rule::SeparatedUsers)) {
+            kafka.security.repeats_users = !kafka.security.scram.is_empty();
+        }
     }
 
-    /// Whether a partition gets no new leader, because the lost records of a witness may have changed
-    /// its ISR.
-    fn is_held(&self, row: &Row) -> bool {
-        self.findings().has_seen_loss && self.witnesses().any(|id| row.lists().all.contains(&id))
-    }
-
-    /// Whether the last record is YAKt's own. Kafka spreads one change over several batches.
-    pub(super) fn follows_own_rules(&self) -> bool {
-        matches!(self.phase(), Phase::Leading | Phase::Returning(_) | Phase::Frozen(_))
-    }
-
-    /// Checks the invariants of Kafka mode.
-    pub(super) fn check_kafka(&self) -> Result<(), String> {
-        let Some(kafka) = &self.kafka else { return Ok(()) };
-        kafka.epochs.check(self.next_offset.get())?;
-        kafka.directories.check(&self.partitions)?;
-        if !self.follows_own_rules() {
-            return Ok(());
+    pub(crate) const fn note_repeated_users(&mut self) {
+        if let Some(kafka) = &mut self.kafka {
+            kafka.security.repeats_users = false;
         }
-        if kafka.first_offset >= self.next_offset {
-            return Err(format!("Kafka mode has no record at {}", kafka.first_offset));
-        }
-        if let Some(clash) = kafka.controllers().find(|controller| {
-            self.brokers.latest(controller.id).is_some_and(|broker| !broker.fields.is_closed())
-        }) {
-            return Err(format!("a broker and a controller have the id {}", clash.id));
-        }
-        // Usually, all replicas are at home, and no partition needs a look.
-        let works_at_home = |id: &BrokerId| {
-            self.partitions.led_by(*id) == 0 || self.is_working(kafka.home_directory(*id), *id)
-        };
-        if kafka.directories.moved_count() == 0 && self.brokers.by_id().keys().all(works_at_home) {
-            return Ok(());
-        }
-        let is_led_offline =
-            |row: &&Row| row.lists().leader.is_some_and(|leader| !self.is_online(row, leader));
-        if let Some(row) = self.partitions.iter().map(|(_, row)| row).find(is_led_offline) {
-            return Err(format!("the leader of {row:?} has lost its directory"));
-        }
-        Ok(())
     }
 }

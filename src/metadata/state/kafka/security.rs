@@ -6,10 +6,9 @@ use imbl::OrdMap;
 use serde::Serialize;
 use yakt_base::access::Secret;
 
-use crate::migrate::rules::Rule;
 use crate::{
     Acl, BrokerId, ConfigName, ConfigValue, DelegationToken, QuotaEntity, ScramKeys,
-    ScramMechanism, SecurityRecord, State, Uuid,
+    ScramMechanism, SecurityRecord, Uuid,
 };
 
 #[derive(Clone, Debug, Default)]
@@ -41,22 +40,6 @@ where
     *bytes += value.as_ref().map_or(0, size);
     *bytes -= map.remove(&key).as_ref().map_or(0, size);
     map.extend(value.map(|value| (key, value)));
-}
-
-impl State {
-    /// Notes that Kafka's controllers or an earlier version have written the log so far. Brokers
-    /// may drop SCRAM users when they replay it: see `decide/security.rs`.
-    pub(crate) fn doubt_users(&mut self) {
-        if let Some(kafka) = self.kafka.as_mut().filter(|_| self.rules.has(Rule::SeparatedUsers)) {
-            kafka.security.repeats_users = !kafka.security.scram.is_empty();
-        }
-    }
-
-    pub(crate) const fn note_repeated_users(&mut self) {
-        if let Some(kafka) = &mut self.kafka {
-            kafka.security.repeats_users = false;
-        }
-    }
 }
 
 impl Security {

@@ -2,7 +2,6 @@
 //!
 //! `docs/decisions/0014-one-log-two-quorums.md` explains the phases.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -10,12 +9,13 @@ use yakt_base::machine::{Since, Timestamp};
 
 use super::KafkaMode;
 use super::epochs::Epochs;
-use super::takeover::Takeover;
+use super::takeover::{SealProof, Takeover, seal_end};
+use crate::migrate::rules::Rule;
 use crate::record::Controllers;
 use crate::state::{Entry, State};
 use crate::{
-    BrokerId, Claim, KafkaClusterId, KafkaVoter, Parcel, Piece, Position, RecordOffset, Switch,
-    named,
+    BrokerId, Claim, KafkaClusterId, KafkaVoter, Piece, Position, RecordOffset, Switch,
+    TransferPiece, named,
 };
 
 /// The part that YAKt plays.
@@ -88,7 +88,7 @@ pub struct Succession {
     refused: Vec<(Option<Position>, u64)>,
     /// The state of Kafka's migration from `ZooKeeper`.
     pub(crate) zk_state: i8,
-    /// The id of an unfinished parcel, and its pieces.
+    /// The id of an unfinished transfer, and its pieces.
     pub(super) inbox: (u64, Vec<Piece>),
     pub tail: Option<Arc<Tail>>,
     #[serde(with = "Since::<4>")]
@@ -96,7 +96,7 @@ pub struct Succession {
 }
 
 impl Succession {
-    fn enter(&mut self, phase: Phase) {
+    pub(super) fn enter(&mut self, phase: Phase) {
         (self.phase, self.turn) = (phase, self.turn + 1);
         self.has_inherited |= matches!(phase, Phase::Shadow | Phase::Rescuing(_));
         (self.inbox, self.tail) = Default::default();
@@ -108,15 +108,15 @@ impl Succession {
             && self.refused.iter().all(|(sound, first)| Some(log) <= *sound || log.end > *first)
     }
 
-    /// Whether all earlier pieces of `parcel` are here.
-    pub(crate) fn awaits(&self, parcel: &Parcel) -> bool {
-        parcel.index == 0 || (parcel.id, parcel.index) == (self.inbox.0, self.inbox.1.len())
+    /// Whether all earlier pieces of `transfer` are here.
+    pub(crate) fn awaits(&self, transfer: &TransferPiece) -> bool {
+        transfer.index == 0 || (transfer.id, transfer.index) == (self.inbox.0, self.inbox.1.len())
     }
 
-    fn receive(&mut self, parcel: &Parcel) {
-        self.inbox.0 = parcel.id;
-        self.inbox.1.truncate(parcel.index);
-        self.inbox.1.push(parcel.piece.clone());
+    pub(super) fn receive(&mut self, transfer: &TransferPiece) {
+        self.inbox.0 = transfer.id;
+        self.inbox.1.truncate(transfer.index);
+        self.inbox.1.push(transfer.piece.clone());
     }
 }
 
@@ -137,150 +137,71 @@ impl KafkaMode {
     }
 }
 
-impl State {
-    /// A shadow of the cluster `id` that has no record yet.
-    pub fn shadow_of(id: &str, now: Timestamp) -> Self {
-        let mut state = Self::new();
-        state.begin_shadow(id, now);
-        state
-    }
-
-    fn begin_shadow(&mut self, id: &str, now: Timestamp) {
-        let kafka = self.kafka.insert(KafkaMode::new(id, RecordOffset::ZERO, Some(now)));
-        kafka.succession.enter(Phase::Shadow);
-        self.clear_for_snapshot(now, Position::default());
-    }
-
-    pub fn phase(&self) -> Phase {
-        self.kafka().map_or(Phase::Leading, |kafka| kafka.succession.phase)
-    }
-
-    pub fn has_inherited(&self) -> bool {
-        self.kafka().is_some_and(|kafka| kafka.succession.has_inherited)
-    }
-
-    /// The end of the applied records.
-    pub fn kafka_position(&self) -> Position {
-        let end = self.next_offset.get();
-        Position { epoch: self.kafka().and_then(|it| it.epochs.at(end)).unwrap_or(0), end }
-    }
-
-    /// The end of the log, with a sealed tail.
-    pub fn sealed_position(&self) -> Position {
-        let tail = self.kafka().and_then(|kafka| kafka.succession.tail.as_ref());
-        tail.map_or_else(|| self.kafka_position(), |tail| tail.end)
-    }
-
-    /// Makes the next restore of this state a rescue. `epoch` is the highest one in its sources.
-    pub fn declare_rescue(&mut self, epoch: i32) {
-        let (last, now) = (self.kafka_position().epoch, self.last_change);
-        let claimed = match self.phase() {
-            Phase::Sealing(claim) | Phase::Returning(claim) => claim.epoch,
-            Phase::Frozen(epoch) | Phase::Rescuing(epoch) => epoch,
-            Phase::Leading | Phase::Shadow | Phase::Standing => 0,
-        };
-        self.apply_tail(now);
-        if let Some(kafka) = &mut self.kafka {
-            kafka.succession.enter(Phase::Rescuing(epoch.max(last).max(claimed)));
-        }
-    }
-
-    /// Chooses the phase after a restore or a recovery, which may have lost any later step.
-    pub(crate) fn resume_succession(&mut self) {
-        let position = self.kafka_position();
-        let witnesses = self.findings().witnesses.clone();
-        let Some(kafka) = &mut self.kafka else { return };
-        let own = &mut kafka.succession;
-        if !matches!(own.phase, Phase::Rescuing(_)) {
-            // A restore brings no lost record back, so a witness stays refused.
-            let all = std::mem::take(&mut kafka.diverged).into_iter();
-            kafka.diverged = all.filter(|(id, _)| witnesses.contains_key(id)).collect();
-        }
-        if own.has_inherited {
-            own.kept_from = position.end;
-        }
-        // All brokers return by the rules of a restore. Only the proofs about the signposts still hold.
-        let former = std::mem::take(&mut own.takeover);
-        if matches!(own.phase, Phase::Leading | Phase::Frozen(_)) {
-            own.takeover.proofs = former.proofs;
-        }
-        match own.phase {
-            Phase::Leading => (own.is_muted, own.rescued) = (!own.voters.is_empty(), None),
-            Phase::Frozen(_) => (own.is_muted, own.rescued) = (!own.signposts.is_empty(), None),
-            Phase::Rescuing(epoch) => {
-                own.enter(Phase::Leading);
-                (own.voters, own.leader, own.taken_at, own.is_muted) = Default::default();
-                (kafka.controllers, kafka.registered) = Default::default();
-                own.refused.push((own.rescued.replace(position), kafka.first_offset.get()));
-                kafka.epochs.leap_over(epoch);
-            }
-            _ => own.enter(Phase::Shadow),
-        }
-    }
-
-    /// All pieces of the parcel whose last piece is `parcel`.
-    pub(crate) fn take_pieces(&mut self, parcel: &Parcel) -> VecDeque<Piece> {
-        let Some(kafka) = &mut self.kafka else { return VecDeque::new() };
-        kafka.succession.receive(parcel);
-        std::mem::take(&mut kafka.succession.inbox).1.into()
-    }
-
-    /// The tail with `parcel` at its end, and the state after it.
-    pub(crate) fn try_tail(&self, now: Timestamp, parcel: &Parcel) -> Result<(Tail, Self), String> {
-        let tail = self.kafka().and_then(|kafka| kafka.succession.tail.as_ref());
+impl Tail {
+    /// The tail with `transfer` at its end, and the state after it.
+    pub(crate) fn try_with(
+        state: &State,
+        now: Timestamp,
+        transfer: &TransferPiece,
+    ) -> Result<(Self, State), String> {
+        let tail = state.kafka().and_then(|kafka| kafka.succession.tail.as_ref());
         let (mut pieces, mut after) =
-            (tail.map(|it| it.pieces.clone()).unwrap_or_default(), self.clone());
-        pieces.extend(after.take_pieces(parcel));
-        pieces.iter().try_for_each(|piece| after.inherit_piece(now, piece))?;
+            (tail.map(|it| it.pieces.clone()).unwrap_or_default(), state.clone());
+        pieces.extend(after.inheritor().take_pieces(transfer));
+        pieces.iter().try_for_each(|piece| after.inheritor().inherit_piece(now, piece))?;
         let epochs = after.kafka().map(|kafka| kafka.epochs.clone()).unwrap_or_default();
-        Ok((Tail { pieces, epochs, end: after.kafka_position() }, after))
+        Ok((Self { pieces, epochs, end: after.kafka_position() }, after))
     }
+}
 
-    /// Whether a voter of Kafka, or a broker after the sealed records, has this `id`.
-    pub(crate) fn seal_uses(&self, now: Timestamp, id: BrokerId) -> bool {
-        let Some(kafka) = self.kafka().filter(|it| it.succession.tail.is_some()) else {
-            return false;
-        };
-        let mut after = self.clone();
-        after.apply_tail(now);
-        kafka.succession.voters.iter().any(|voter| voter.id == id)
-            || after.brokers.latest(id).is_some_and(|it| !it.fields.is_closed())
-    }
+/// Whether a voter of Kafka, or a broker after the sealed records, has this `id`.
+pub(crate) fn seal_uses(state: &State, now: Timestamp, id: BrokerId) -> bool {
+    let Some(kafka) = state.kafka().filter(|it| it.succession.tail.is_some()) else {
+        return false;
+    };
+    let mut after = state.clone();
+    after.inheritor().apply_tail(now);
+    kafka.succession.voters.iter().any(|voter| voter.id == id) || after.brokers.is_live(id)
+}
 
-    fn apply_tail(&mut self, now: Timestamp) {
-        let tail = self.kafka.as_mut().and_then(|kafka| kafka.succession.tail.take());
-        for piece in tail.iter().flat_map(|tail| &tail.pieces) {
-            self.inherit_piece(now, piece).expect("the seal has tried these records on this state");
-        }
-    }
+/// Moves a state from one [`Phase`] to the next.
+pub(crate) struct PhaseSwitch<'a>(pub(crate) &'a mut State);
 
+impl PhaseSwitch<'_> {
     /// Takes an accepted step. A seal comes with its `tail`.
-    pub(crate) fn switch(&mut self, now: Timestamp, step: &Switch, tail: Option<Arc<Tail>>) {
+    pub(crate) fn take_step(&mut self, now: Timestamp, step: &Switch, tail: Option<Arc<Tail>>) {
         match step {
             Switch::Shadow => self.begin_shadow("", now),
             Switch::Lead => {
-                self.apply_tail(now);
-                self.doubt_users();
+                self.0.inheritor().apply_tail(now);
+                self.0.doubt_users();
             }
             Switch::Yield { .. } | Switch::Retreat { .. } | Switch::Release { .. } => {
-                self.give_up_jobs(now);
+                Arc::make_mut(&mut self.0.jobs).give_up(now);
             }
             Switch::Reseal { records, fillers } => {
-                self.reseal(now, records, *fillers).expect("the decision has read these records");
+                let resealed = self.0.inheritor().reseal(now, records, *fillers);
+                resealed.expect("the decision has read these records");
             }
             _ => {}
         }
         // Brokers cannot send heartbeats to a cluster that does not lead.
-        if self.phase() != Phase::Leading {
-            self.forget_silences();
+        if self.0.phase() != Phase::Leading {
+            self.0.notes.forget_silences();
         }
         self.change_phase(now, step, tail);
         self.follow_takeover(now, step);
     }
 
+    pub(super) fn begin_shadow(&mut self, id: &str, now: Timestamp) {
+        let kafka = self.0.kafka.insert(KafkaMode::new(id, RecordOffset::ZERO, Some(now)));
+        kafka.succession.enter(Phase::Shadow);
+        self.0.inheritor().clear_for_snapshot(now, Position::default());
+    }
+
     fn change_phase(&mut self, now: Timestamp, step: &Switch, tail: Option<Arc<Tail>>) {
-        let position = self.kafka_position();
-        let Some(kafka) = &mut self.kafka else { return };
+        let position = self.0.kafka_position();
+        let Some(kafka) = &mut self.0.kafka else { return };
         let own = &mut kafka.succession;
         match step {
             Switch::Shadow
@@ -305,7 +226,7 @@ impl State {
                     own.voters.clone_from(voters);
                 }
             }
-            Switch::Receive(parcel) => own.receive(parcel),
+            Switch::Receive(transfer) => own.receive(transfer),
             Switch::Stand | Switch::StandAgain => {
                 own.enter(Phase::Standing);
                 own.setback = None;
@@ -338,10 +259,10 @@ impl State {
                 // Before the first raise, a lagging node names later terms as epochs. Kafka's
                 // leaders must not get the same numbers.
                 kafka.epochs.raise();
-                let epoch = kafka.epochs.of_term(self.term).unwrap_or(i32::MAX);
+                let epoch = kafka.epochs.of_term(self.0.term).unwrap_or(i32::MAX);
                 own.enter(Phase::Returning(Claim { epoch, node: *node }));
                 (own.voters, own.is_dynamic) = (voters.clone(), true);
-                self.replay_entry(now, Entry::Voters(voters.as_slice().into()));
+                self.0.replay_entry(now, Entry::Voters(voters.as_slice().into()));
             }
             Switch::Reclaim(claim) => own.enter(Phase::Returning(*claim)),
             Switch::Freeze(voters) => {
@@ -349,7 +270,7 @@ impl State {
                 if own.phase == Phase::Leading {
                     own.frozen_nodes = Arc::clone(&kafka.controllers);
                     (own.signposts, own.phase) =
-                        (before, Phase::Frozen(kafka.epochs.out_of_reach(self.term)));
+                        (before, Phase::Frozen(kafka.epochs.out_of_reach(self.0.term)));
                 }
                 own.enter(own.phase);
             }
@@ -372,6 +293,81 @@ impl State {
                     kafka.registered.remove(id);
                 }
             }
+        }
+    }
+
+    /// Applies the part of `step` that concerns the [`Takeover`], after the other part.
+    fn follow_takeover(&mut self, now: Timestamp, step: &Switch) {
+        let state = &mut *self.0;
+        let (tail, unproven) = (state.sealed_position(), state.unproven_voters());
+        let active = state.brokers().map(|it| &it.fields).filter(|it| it.is_active());
+        let active = (*step == Switch::Lead).then(|| active.map(|it| it.broker_id).collect());
+        let Some(kafka) = state.kafka.as_mut().filter(|_| state.rules.has(Rule::ProvenTakeovers))
+        else {
+            return;
+        };
+        let (voters, own) = (&kafka.succession.voters, &mut kafka.succession.takeover);
+        let absent = own.absent.len();
+        match step {
+            Switch::Seal { .. } => {
+                // A leader of Kafka may have cut an earlier seal off.
+                own.proofs.clear();
+                own.first_seal.get_or_insert(Position { end: seal_end(tail), ..tail });
+            }
+            Switch::Prove(ids) => own.proofs.extend(ids.iter().map(|id| (*id, SealProof::Read))),
+            Switch::Lead => {
+                for voter in voters {
+                    own.proofs.entry(voter.id).or_insert(SealProof::HeldBack);
+                }
+                (own.absent, own.is_irrevocable) = (active.unwrap_or_default(), false);
+            }
+            Switch::StandAgain => *own = Takeover { is_irrevocable: true, ..Takeover::default() },
+            Switch::Release { .. } => *own = Takeover::default(),
+            Switch::Arrive(id) => own.forget_broker(*id),
+            Switch::StopWaiting => own.missing.append(&mut own.absent),
+            Switch::ConfirmStopped(ids) => {
+                for id in ids {
+                    own.forget_broker(*id);
+                    own.proofs.extend(unproven.contains(id).then_some((*id, SealProof::Read)));
+                }
+            }
+            _ => {}
+        }
+        if own.absent.len() < absent {
+            own.last_arrival = Some(now);
+        }
+    }
+
+    /// Chooses the phase after a restore or a recovery, which may have lost any later step.
+    pub(super) fn resume(&mut self) {
+        let position = self.0.kafka_position();
+        let witnesses = self.0.findings().witnesses.clone();
+        let Some(kafka) = &mut self.0.kafka else { return };
+        let own = &mut kafka.succession;
+        if !matches!(own.phase, Phase::Rescuing(_)) {
+            // A restore brings no lost record back, so a witness stays refused.
+            let all = std::mem::take(&mut kafka.diverged).into_iter();
+            kafka.diverged = all.filter(|(id, _)| witnesses.contains_key(id)).collect();
+        }
+        if own.has_inherited {
+            own.kept_from = position.end;
+        }
+        // All brokers return by the rules of a restore. Only the proofs about the signposts still hold.
+        let former = std::mem::take(&mut own.takeover);
+        if matches!(own.phase, Phase::Leading | Phase::Frozen(_)) {
+            own.takeover.proofs = former.proofs;
+        }
+        match own.phase {
+            Phase::Leading => (own.is_muted, own.rescued) = (!own.voters.is_empty(), None),
+            Phase::Frozen(_) => (own.is_muted, own.rescued) = (!own.signposts.is_empty(), None),
+            Phase::Rescuing(epoch) => {
+                own.enter(Phase::Leading);
+                (own.voters, own.leader, own.taken_at, own.is_muted) = Default::default();
+                (kafka.controllers, kafka.registered) = Default::default();
+                own.refused.push((own.rescued.replace(position), kafka.first_offset.get()));
+                kafka.epochs.leap_over(epoch);
+            }
+            _ => own.enter(Phase::Shadow),
         }
     }
 }

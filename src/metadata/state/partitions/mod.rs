@@ -20,7 +20,7 @@ use super::topics::TopicNumber;
 use crate::migrate::rules::{Rule, Rules};
 use crate::{BrokerId, PartitionId};
 
-mod elections;
+mod counts;
 mod marks;
 mod origins;
 mod roles;
@@ -30,9 +30,8 @@ mod slot_map;
 mod slot_set;
 mod standings;
 mod table;
-mod troubles;
 
-pub(crate) use self::elections::ElectionCounts;
+pub(crate) use self::counts::{ElectionCounts, PartitionTroubles};
 pub(crate) use self::marks::{LeadClaim, Mark};
 pub(super) use self::marks::{Marks, WrittenMarks};
 pub(super) use self::origins::{Origins, WrittenOrigins};
@@ -42,7 +41,6 @@ pub(super) use self::shortfalls::{Minimum, Shortfalls, shortfall};
 pub use self::standings::Standing;
 pub(super) use self::standings::{Standings, WrittenStandings};
 pub(super) use self::table::Table;
-pub(crate) use self::troubles::PartitionTroubles;
 
 /// The index of a partition in the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use imbl::{OrdMap, OrdSet};
 
 use super::Slot;
+use super::counts::PartitionTroubles;
 use super::row::{Lists, Row};
 use super::slot_set::SlotSet;
-use super::troubles::PartitionTroubles;
 use crate::BrokerId;
 use crate::state::bulk_load;
 

@@ -132,7 +132,7 @@ impl Args {
                 format!("{id} is the id of a broker; choose another, or give --combined").into()
             );
         }
-        jobs::warn_of_ending_cordons(&state.cordoned_brokers().collect::<Vec<_>>());
+        jobs::warn_of_ending_cordons(&state.jobs().cordoned_brokers().collect::<Vec<_>>());
         Ok(Export::plan(state, &self.controllers, &self.listener(state).parse()?, self.is_static)?)
     }
 

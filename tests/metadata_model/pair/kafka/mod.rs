@@ -11,8 +11,8 @@ use yakt_controller::kafka::protocol::records::{LogRecord, PartitionRecord, Regi
 use yakt_metadata::{
     AllocateProducerIds, AlterConfigs, AlterPartition, BrokerFile, ChosenLeader, ChosenLeaders,
     ClientResource, Command, ConfigChange, ConfigOperation, CreateTopic, DeleteTopic, ElectLeaders,
-    Election, ElectionCause, Finding, IsrMember, KafkaResource, Layout, ReassignPartition,
-    RegisterBroker, ReplicaDirectory, Revival, Session, State, Submission, TokenPeriod,
+    Election, ElectionCause, Finding, IsrMember, KafkaResource, Layout, PartitionRepair,
+    ReassignPartition, RegisterBroker, ReplicaDirectory, Session, State, Submission, TokenPeriod,
     UnregisterBroker, UpdateFeature,
 };
 use yakt_sim_model::kafka::known_configs::{
@@ -236,7 +236,7 @@ impl Draw<'_> {
     fn installation(&mut self) -> Option<Command> {
         let offline: Vec<_> = self.partitions.iter().filter(|it| it.leader < 0).cloned().collect();
         let it = self.some(&offline, 1).pop()?;
-        let revival = Revival {
+        let repair = PartitionRepair {
             topic: it.topic,
             partition_id: of(it.index),
             partition_epoch: of(it.partition_epoch),
@@ -246,7 +246,7 @@ impl Draw<'_> {
         Some(Command::InstallLeaders(ChosenLeaders {
             cause: ElectionCause::Automatic,
             asked: Timestamp::from_micros(self.model.now),
-            choices: vec![ChosenLeader { revival, logs: vec![], is_proven: self.one_in(2) }],
+            choices: vec![ChosenLeader { repair, logs: vec![], is_proven: self.one_in(2) }],
         }))
     }
 

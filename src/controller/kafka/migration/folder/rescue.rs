@@ -2,7 +2,7 @@
 
 use yakt_base::machine::{Machine, Replicated, Timestamp};
 use yakt_cluster::recovery::Backup;
-use yakt_metadata::{Divergence, Phase, State, Uuid};
+use yakt_metadata::{Divergence, Phase, State, Uuid, has_leapt_since};
 
 use super::Source;
 
@@ -79,7 +79,7 @@ impl<'a> Rescue<'a> {
         let mut declared = sources[newest].state.clone();
         note_brokers(&mut declared, sources, newest);
         if let Some(place) = joined {
-            declared.join_history(&sources[place].state).map_err(|why| (place, why))?;
+            declared.inheritor().join_history(&sources[place].state).map_err(|why| (place, why))?;
         }
         if let Some(donor) = donor {
             declared.adopt_fallbacks(&sources[donor].state);
@@ -130,7 +130,7 @@ fn is_left_out(sources: &[Source], latest: usize, place: usize) -> bool {
     let is_broker = is_listed(&latest.state) || is_listed(&it.state);
     let is_current =
         sources.iter().all(|other| other.node != it.node || other.position() <= it.position());
-    is_broker && is_current && latest.state.has_leapt_since(&it.state)
+    is_broker && is_current && has_leapt_since(&latest.state, &it.state)
 }
 
 /// Notes the brokers whose folders are missing, or are beyond the `newest` source.

@@ -5,8 +5,8 @@ use yakt_base::codec::{Parts, encode_versioned};
 use yakt_base::machine::{Machine, Snapshot, Timestamp};
 use yakt_cluster::env::TokioEnv;
 use yakt_metadata::{
-    Claim, Command, Inherited, KafkaVoter, Parcel, Position, State, Submission, Succession, Switch,
-    Uuid,
+    Claim, Command, Inherited, KafkaVoter, Position, State, Submission, Succession, Switch,
+    TransferPiece, Uuid,
 };
 
 use super::parse::Parser;
@@ -170,7 +170,7 @@ impl Shadow {
     fn deliver(
         &mut self,
         records: Vec<Inherited>,
-        step: impl FnOnce(Parcel) -> Switch,
+        step: impl FnOnce(TransferPiece) -> Switch,
     ) -> Result<(), String> {
         let mut packer = Packer::new::<TokioEnv>().with(records).unwrap();
         packer.take_full().into_iter().try_for_each(|it| self.step(Switch::Receive(it)))?;
@@ -192,7 +192,7 @@ impl Shadow {
     fn store(&mut self, high_watermark: u64) -> Result<(), String> {
         let (from, records) = (self.pending.start(), self.pending.take(high_watermark));
         let stored =
-            self.deliver(records, |parcel| Switch::Inherit { from, snapshot: None, parcel });
+            self.deliver(records, |transfer| Switch::Inherit { from, snapshot: None, transfer });
         stored.inspect_err(|_| self.pending = Pending::new(parser(), from))
     }
 
@@ -211,7 +211,7 @@ impl Shadow {
         }
         reader.finish()?;
         let (from, snapshot) = (self.state.kafka_position(), Some(other.kafka_position()));
-        self.deliver(records, |parcel| Switch::Inherit { from, snapshot, parcel })
+        self.deliver(records, |transfer| Switch::Inherit { from, snapshot, transfer })
     }
 
     fn seal(&mut self, epoch: i32) -> Result<(), String> {
@@ -219,10 +219,10 @@ impl Shadow {
         let pending = std::mem::replace(&mut self.pending, Pending::new(parser(), from));
         let seal =
             EncodedRecord::of(&LogRecord::LeaderChange(records::LeaderChangeRecord::default()));
-        self.deliver(pending.sealed(epoch, [vec![seal]]), |parcel| Switch::Seal {
+        self.deliver(pending.sealed(epoch, [vec![seal]]), |transfer| Switch::Seal {
             from,
             claim,
-            parcel,
+            transfer,
         })?;
         self.pending = Pending::new(parser(), self.own().tail.as_ref().unwrap().end);
         Ok(())

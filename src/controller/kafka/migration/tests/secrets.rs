@@ -62,7 +62,8 @@ fn redacted(state: &State) -> Vec<u8> {
     let bytes = encode_versioned(&clean.written());
     let read = State::read(&mut Parts::of(&bytes).unwrap(), state.last_change()).unwrap();
     assert_eq!(read.partition_count(), state.partition_count());
-    [bytes, serde_json::to_vec(&state.redacted_history(&mut redactor).unwrap()).unwrap()].concat()
+    [bytes, serde_json::to_vec(&state.history().redacted_page(&mut redactor).unwrap()).unwrap()]
+        .concat()
 }
 
 /// The redacted `command`, in which no secret is left.
@@ -83,10 +84,10 @@ fn inherited_secrets_leave_the_state_and_its_commands() {
     let mut shadow = Shadow::new();
     shadow.fetch(1, &secret_records());
     let (from, records) = (shadow.pending.start(), shadow.pending.take(u64::MAX));
-    let parcel = Packer::new::<TokioEnv>().with(records).unwrap().close();
+    let transfer = Packer::new::<TokioEnv>().with(records).unwrap().close();
     let turn = shadow.own().turn;
     let [receive, inherit] =
-        [Switch::Receive(parcel.clone()), Switch::Inherit { from, snapshot: None, parcel }]
+        [Switch::Receive(transfer.clone()), Switch::Inherit { from, snapshot: None, transfer }]
             .map(|step| Command::Switch { turn, step });
     redacted_command(&receive);
 

@@ -56,7 +56,8 @@ fn an_upgrade_ends_only_the_claims_from_a_minimum_that_was_read_too_high() {
         assert!(before.elr.as_ref().is_some_and(|it| it.contains(&2)));
         leader.activate(4);
         assert_eq!(leader.partition(), records::PartitionRecord { elr: eligible, ..before });
-        assert_eq!((leader.state.below_min_isr_count(), leader.state.next_offset()), (below, end));
+        assert_eq!(leader.state.min_isr().below_count(), below);
+        assert_eq!(leader.state.next_offset(), end);
     }
 }
 
@@ -83,8 +84,6 @@ fn the_settings_of_the_controller_count_in_any_spelling() {
             config(4, "", "num.partitions", "3 "),
         ])
         .unwrap();
-    assert_eq!(
-        (shadow.state.deletes_topics(), shadow.state.default_count("num.partitions")),
-        (false, 3)
-    );
+    let configs = shadow.state.configs_in_force();
+    assert_eq!((configs.deletes_topics(), configs.default_count("num.partitions")), (false, 3));
 }

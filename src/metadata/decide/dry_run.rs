@@ -1,11 +1,16 @@
-//! The placement by the proposer of a command.
+//! The rules that a proposer applies ahead of its command: the placement, and the rules that a plan
+//! shares with its job.
 
 use yakt_base::codec::encoded_len;
-use yakt_base::machine::COMMAND_BYTES_MAX;
+use yakt_base::machine::{COMMAND_BYTES_MAX, Timestamp};
 
-use super::decide;
 use super::step::Step;
-use crate::{BrokerId, BrokerRef, Command, CreatePartitions, CreateTopic, Layout, State};
+use super::{Decider, decide};
+use crate::state::Jobs;
+use crate::{
+    BrokerId, BrokerRef, Command, CreatePartitions, CreateTopic, JobChange, JobGoal, Layout,
+    Rejection, State, StoredJob,
+};
 
 /// Largest size of a command with the proposer's placement. The rest is room for its envelope.
 const PLACED_BYTES_MAX: usize = COMMAND_BYTES_MAX - (4 << 10);
@@ -14,13 +19,35 @@ const PLACED_BYTES_MAX: usize = COMMAND_BYTES_MAX - (4 << 10);
 /// cannot pause. This admits 10,000 partitions with three replicas on 500 brokers.
 const PLACED_COST_MAX: usize = 20_000;
 
-impl State {
+/// Applies rules for the proposer of a command. It changes nothing.
+pub struct DryRun<'a>(pub(crate) &'a State);
+
+impl DryRun<'_> {
+    /// The jobs after `change`.
+    pub fn jobs_after(&self, now: Timestamp, change: &JobChange) -> Result<Jobs, Rejection> {
+        Decider { state: self.0, now }.check_phase(&Command::Job(change.clone()))?;
+        Decider { state: self.0, now }.draft(change).map(|(jobs, _)| jobs)
+    }
+
+    /// Whether [`JobChange::Settle`] would change anything.
+    pub fn has_unsettled_jobs(&self) -> bool {
+        let state = self.0;
+        let settled = || Decider { state, now: state.last_change() }.draft(&JobChange::Settle);
+        (state.jobs().all.values().any(StoredJob::is_open) || !state.jobs().forced.is_empty())
+            && settled().is_ok_and(|(jobs, entries)| jobs != *state.jobs() || !entries.is_empty())
+    }
+
+    /// Refuses a goal for which no job could start.
+    pub fn check_goal(&self, goal: &JobGoal) -> Result<(), Rejection> {
+        Decider { state: self.0, now: Timestamp::ZERO }.check_goal(goal).map(drop)
+    }
+
     /// `change` with explicit assignments in place of its counts. `seed` is a random number, which
     /// decides between equally good brokers.
     ///
     /// Returns `None` in these cases, and the caller then proposes `change` itself:
     ///
-    /// - `change` leaves no choice of brokers to the cluster, or this state refuses it.
+    /// - `change` leaves no choice of brokers to the cluster, or the state refuses it.
     /// - The assignments do not fit into a command, or take too long to compute without a pause.
     pub fn placed(&self, change: &Command, seed: u64) -> Option<Command> {
         let placed = match change {
@@ -51,7 +78,7 @@ impl State {
 
     /// The replicas that the machine would choose for the new partitions of `change`.
     fn assignments(&self, change: Command) -> Option<Vec<Vec<BrokerRef>>> {
-        let mut decision = decide(self, self.last_change(), &change.into()).ok()?;
+        let mut decision = decide(self.0, self.0.last_change(), &change.into()).ok()?;
         let Step::Create { placement, cost, .. } = decision.steps.pop_back()? else { return None };
         let refs = |ids: Vec<BrokerId>| ids.into_iter().map(BrokerRef::Id).collect();
         (placement.len() * cost <= PLACED_COST_MAX).then(|| placement.map(refs).collect())

@@ -3,17 +3,38 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::state::{ElectionCounts, Slot, State};
+use yakt_base::machine::Timestamp;
+
+use super::{BrokerEntry, ElectionCounts, Entry, PartitionEntry, Row, Slot, State};
+use crate::feature::{FEATURES, FIRST_KAFKA_FEATURES, Feature, KAFKA_FEATURES, METADATA_VERSION};
+use crate::migrate::rules::Rule;
 use crate::{
-    BrokerId, BrokerRef, BrokerStatus, ConfigRecord, Election, FeatureLevelRecord, PartitionId,
-    PartitionRecord, ProducerId, ProducerIdBlockRecord, ProducerIdsRecord, Record,
-    RegisterBrokerRecord, RegistrationChangeBrokerRecord, Stamped, TopicRecord, Uuid,
+    BrokerId, BrokerRef, BrokerStatus, ConfigName, ConfigRecord, ConfigResource, ConfigValue,
+    Election, FeatureLevelRecord, PartitionChange, PartitionId, PartitionKey, PartitionRecord,
+    ProducerId, ProducerIdBlockRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, Stamped,
+    TopicRecord, Uuid,
 };
 
 /// A list passes this many topics or configs in about 10 ms.
 const PASSED_MAX: usize = 100_000;
 
 impl State {
+    /// Whether the cluster has never had a broker, and has no topic.
+    pub fn is_unused(&self) -> bool {
+        self.brokers.by_id().is_empty() && self.topics.len() == 0
+    }
+
+    /// The number of records that describe the state.
+    pub(crate) fn record_count(&self) -> usize {
+        self.brokers.record_count()
+            + self.topics.len()
+            + self.partitions.len()
+            + self.producers.by_id().len()
+            + usize::from(self.producers.block().is_some())
+            + self.configs.len()
+            + self.features.all().count()
+    }
+
     /// Whether a list may take long to find its next record. It passes topics without partitions,
     /// and configs without a value.
     pub fn may_have_long_gaps(&self) -> bool {
@@ -43,11 +64,20 @@ impl State {
         self.brokers.all()
     }
 
-    /// Every change of a registered broker, in the order of the log.
-    pub fn registration_changes(
-        &self,
-    ) -> impl Iterator<Item = &Arc<Stamped<RegistrationChangeBrokerRecord>>> {
-        self.brokers.changes().iter()
+    /// The record of `broker` with its cordoned log directories, as reads show it.
+    pub fn with_cordons(&self, broker: &Arc<Stamped<RegisterBrokerRecord>>) -> Record {
+        let mut whole = Arc::clone(broker);
+        if let Entry::Broker(_, Some(cordoned)) = self.broker_entry(Arc::clone(broker)) {
+            Arc::make_mut(&mut whole).fields.cordoned_log_dirs = cordoned.to_vec();
+        }
+        whole.into()
+    }
+
+    /// The entry of a registered broker, which keeps its cordoned directories while it is live.
+    pub(crate) fn broker_entry(&self, broker: BrokerEntry) -> Entry {
+        let kafka = self.kafka().filter(|_| !broker.fields.is_closed());
+        let cordoned = kafka.and_then(|kafka| kafka.cordons.get(&broker.fields.broker_id).cloned());
+        Entry::Broker(broker, cordoned)
     }
 
     /// The number of partitions that a broker leads.
@@ -94,8 +124,31 @@ impl State {
 
     /// A partition.
     pub fn partition(&self, topic: &Uuid, id: PartitionId) -> Option<Stamped<PartitionRecord>> {
-        let slot = self.partitions.slot(self.topics.number(topic)?, id)?;
+        let slot = self.slot_of(topic, id)?;
         Some(self.partition_in(slot))
+    }
+
+    /// Such as `orders/3`.
+    pub fn partition_name(&self, (topic, id): &PartitionKey) -> String {
+        format!("{}/{id}", self.topic(topic).map_or("", |it| it.fields.name.as_str()))
+    }
+
+    /// The leader and the lists of a partition, as a change that names them all.
+    pub fn partition_lists(&self, (topic, id): (Uuid, PartitionId)) -> Option<PartitionChange> {
+        let slot = self.slot_of(&topic, id)?;
+        let lists = self.partitions.row(slot).lists().to_replicas();
+        Some(PartitionChange {
+            topic,
+            id,
+            leader: Some(lists.leader),
+            replicas: Some(lists.all),
+            isr: Some(lists.isr),
+            removing: Some(lists.removing),
+            adding: Some(lists.adding),
+            elr: Some(lists.elr),
+            last_known_elr: Some(Vec::from_iter(lists.last_leader)),
+            ..PartitionChange::default()
+        })
     }
 
     /// The partitions of a topic, sorted by number, beginning with the number `first`.
@@ -146,6 +199,20 @@ impl State {
         self.partitions.leaderless().map(|slot| self.partition_in(slot))
     }
 
+    /// The partitions that have changed after `since`, or have an active replica outside the ISR.
+    /// Only for them may a report of that time lack bytes. Costs O(partitions).
+    pub fn unsettled_partitions(
+        &self,
+        since: Timestamp,
+    ) -> impl Iterator<Item = Stamped<PartitionRecord>> {
+        let unsettled = self.partitions.iter().filter(move |(_, row)| {
+            let lists = row.lists();
+            let is_behind = |id: &BrokerId| !lists.isr.contains(id) && self.brokers.is_active(*id);
+            row.stamp() > since || lists.all.iter().any(is_behind)
+        });
+        unsettled.map(|(slot, _)| self.partition_in(slot))
+    }
+
     /// Finds the partitions whose preferred leader is eligible but does not lead, and yields their
     /// topic and number. Yields `None` for every other partition, so that the caller can pause
     /// during a long scan.
@@ -158,27 +225,6 @@ impl State {
                 && self.lag_of(preferred).is_none()
                 && self.can_lead(row, preferred);
             could_lead.then(|| self.key_of(slot))
-        })
-    }
-
-    /// Finds the leaderless partitions for which the controller holds an election by itself.
-    /// Yields `None` in between, like [`unbalanced_partitions`](Self::unbalanced_partitions).
-    pub fn unclean_candidates(&self) -> impl Iterator<Item = Option<(Uuid, PartitionId)>> {
-        let active = self.brokers().filter(|broker| broker.fields.is_active());
-        active.map(|broker| broker.fields.broker_id).flat_map(move |id| {
-            self.partitions.leaderless_of(id).map(move |slot| {
-                let row = self.partitions.row(slot);
-                // A partition with several active replicas is found only through the first one.
-                let first = row.lists().all.iter().find(|id| self.can_lead(row, **id));
-                let is_due = || {
-                    if self.kafka.is_some() {
-                        self.vacancy_in(slot).is_some_and(|it| it.mandate.is_some())
-                    } else {
-                        self.may_elect_uncleanly(row)
-                    }
-                };
-                (first == Some(&id) && is_due()).then(|| self.key_of(slot))
-            })
         })
     }
 
@@ -201,9 +247,69 @@ impl State {
         self.partitions.elections()
     }
 
-    pub(super) fn key_of(&self, slot: Slot) -> (Uuid, PartitionId) {
+    pub(crate) fn slot_of(&self, topic: &Uuid, id: PartitionId) -> Option<Slot> {
+        self.partitions.slot(self.topics.number(topic)?, id)
+    }
+
+    pub(crate) fn key_of(&self, slot: Slot) -> (Uuid, PartitionId) {
         let row = self.partitions.row(slot);
         (self.topics[row.topic()].fields.uuid, row.partition_id())
+    }
+
+    pub(crate) fn row_of(&self, partition: &Stamped<PartitionRecord>) -> Row {
+        let PartitionRecord { topic, partition_id, leader, .. } = &partition.fields;
+        let Some(topic) = self.topics.number(topic) else { panic!("there is no topic {topic}") };
+        let leader = leader.map(|uuid| {
+            let id = self.brokers.id_of_latest(&uuid);
+            id.unwrap_or_else(|| {
+                panic!("the leader {uuid} of partition {partition_id} is unknown or replaced")
+            })
+        });
+        Row::of(topic, leader, partition)
+    }
+
+    /// The whole record of the partition in a slot.
+    pub(crate) fn partition_in(&self, slot: Slot) -> Stamped<PartitionRecord> {
+        let (row, mut record) = (self.partitions.row(slot), self.polled_partition_in(slot));
+        let (lists, fields) = (row.lists(), &mut record.fields);
+        fields.eligible_leader_replicas = lists.elr.to_vec();
+        fields.last_known_leader = lists.last_leader;
+        fields.below_min_isr =
+            fields.isr.len() < fields.replicas.len() && self.min_isr().is_below(row);
+        record
+    }
+
+    /// The record of the partition in a slot, as polls, watches and replies have it.
+    pub(crate) fn polled_partition_in(&self, slot: Slot) -> Stamped<PartitionRecord> {
+        let row = self.partitions.row(slot);
+        row.to_record(
+            self.topics[row.topic()].fields.uuid,
+            self.leader_of(row).map(|it| it.fields.uuid),
+        )
+    }
+
+    pub fn partition_entry(&self, row: Row) -> Entry {
+        let (topic, leader) = (self.topics[row.topic()].clone(), self.leader_of(&row).cloned());
+        let (moved, has_elr_fields) = (self.moved_directories(&row), self.has_elr_fields());
+        Entry::Partition(PartitionEntry { row, topic, leader, moved, has_elr_fields })
+    }
+
+    /// Only the latest incarnation of a broker can lead.
+    fn leader_of(&self, row: &Row) -> Option<&BrokerEntry> {
+        self.brokers.latest(row.lists().leader?)
+    }
+
+    /// The entry of a current object.
+    pub fn entry_of(&self, record: &Record) -> Entry {
+        match record {
+            Record::RegisterBroker(broker) => self.broker_entry(broker.clone()),
+            Record::Partition(partition) => {
+                let row = self.row_of(partition);
+                let slot = self.partitions.slot(row.topic(), row.partition_id());
+                self.partition_entry(slot.map_or(row, |slot| self.partitions.row(slot).clone()))
+            }
+            _ => record.clone().into(),
+        }
     }
 
     /// Every producer, sorted by id.
@@ -235,8 +341,49 @@ impl State {
         self.configs.all().filter(|config| config.fields.value.is_some())
     }
 
+    /// The configs of `resource` that have a value, also those outside the tables.
+    pub fn configs_of(
+        &self,
+        resource: &ConfigResource,
+    ) -> impl Iterator<Item = (&ConfigName, &ConfigValue)> {
+        self.configs.of(resource)
+    }
+
+    /// Whether a config has a value, also a secret one.
+    pub(crate) fn has_config(&self, resource: &ConfigResource, name: &str) -> bool {
+        let is_secret = match (resource, self.kafka()) {
+            (ConfigResource::Broker(id), Some(kafka)) => {
+                kafka.security.password_names(*id).any(|it| it.as_str() == name)
+            }
+            _ => false,
+        };
+        is_secret || self.configs.value(resource, name).is_some()
+    }
+
     /// The features whose levels were set, sorted by name.
     pub fn features(&self) -> impl Iterator<Item = &Arc<Stamped<FeatureLevelRecord>>> {
         self.features.all()
+    }
+
+    /// The features whose levels this cluster can set, sorted by name. Kafka mode has more features
+    /// and other levels than [`FEATURES`].
+    pub const fn known_features(&self) -> &'static [Feature] {
+        match self.kafka {
+            Some(_) if self.rules.has(Rule::KafkaLevels) => KAFKA_FEATURES,
+            Some(_) => FIRST_KAFKA_FEATURES,
+            None => FEATURES,
+        }
+    }
+
+    /// Whether `metadata.version` is at least at this [`level`].
+    pub fn has_level(&self, level: u16) -> bool {
+        self.features.metadata_level.unwrap_or_else(|| self.feature_level(METADATA_VERSION))
+            >= level
+    }
+
+    /// The level at which the cluster uses a feature. 0 for an unknown feature.
+    pub fn feature_level(&self, name: &str) -> u16 {
+        let initial = Feature::named(name).map_or(0, |feature| feature.level_initial);
+        self.features.get(name).map_or(initial, |feature| feature.fields.feature_level)
     }
 }
