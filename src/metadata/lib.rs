@@ -56,6 +56,7 @@
 //! | `value`, `limits` | checked values and their limits |
 //!
 //! `migrate` contains the earlier versions of the machine. Its parts belong to several layers.
+//! The history also reads the names in `security::acl`.
 //!
 //! # Two views
 //!

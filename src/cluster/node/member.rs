@@ -58,7 +58,8 @@ pub(super) struct Member<E: Env> {
     pub(super) findings: Findings<E>,
     /// When this process had opened its directory.
     pub(super) started: rt::Instant<E>,
-    /// Whether this process has compared its state with the other members: see `guards::comparison`.
+    /// Whether this process has compared its state with the other members: see
+    /// `guards::comparison`.
     pub(super) is_compared: watch::Sender<bool>,
     pub(super) companion: Option<Weak<dyn AnyCompanion>>,
 }

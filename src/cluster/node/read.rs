@@ -30,7 +30,8 @@ pub enum Consistency {
 }
 
 subject! {
-    /// The reads of callers. A read may need a write: a tick, or the first command of a new cluster.
+    /// The reads of callers. A read may need a write: a tick, or the first command of a new
+    /// cluster.
     struct Reads(member: Member, barrier: ReadBarrier, writes: Writes) {}
 }
 

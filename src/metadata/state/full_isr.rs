@@ -125,7 +125,8 @@ impl FullIsrTracker<'_> {
         })
     }
 
-    /// Notes a crash in at most `left` partitions, beginning at `from`. Returns whether none remains.
+    /// Notes a crash in at most `left` partitions, beginning at `from`. Returns whether none
+    /// remains.
     pub(crate) fn note_crash(&mut self, id: BrokerId, from: &mut Slot, left: &mut usize) -> bool {
         let is_done = self.0.partitions.full_isrs.note_crash(id, from, left);
         if is_done && self.0.keeps_findings() {

@@ -19,8 +19,8 @@
 //! includes unregistered brokers. Otherwise it can get a diff. Diffs must report deleted topics, so
 //! the state remembers each deletion for ten minutes.
 //!
-//! Only this module changes the fields of [`State`]. A subject that needs several of them has a type
-//! that borrows the state.
+//! Only this module changes the fields of [`State`]. A subject that needs several of them has a
+//! type that borrows the state.
 //!
 //! | file | contents |
 //! |---|---|

@@ -177,10 +177,10 @@ impl<E: Env> Guards<E> {
 
 /// Members that differ save their states, on both sides.
 ///
-/// If `apply` is not deterministic, no replay repeats a node's state, so its only copy is in memory.
-/// A snapshot would keep it too. But it would also end the log, from which a corrected program can
-/// rebuild the right state. So the state goes into a file of its own, which `inspect` and `recover`
-/// read.
+/// If `apply` is not deterministic, no replay repeats a node's state, so its only copy is in
+/// memory. A snapshot would keep it too. But it would also end the log, from which a corrected
+/// program can rebuild the right state. So the state goes into a file of its own, which `inspect`
+/// and `recover` read.
 impl<E: Env> Guards<E> {
     async fn save_differing_states(&self) -> Infallible {
         loop {

@@ -68,8 +68,8 @@ subject! {
         versions: VersionReports, safeguards: SafeguardKeeper
     ) {
         turn: tokio::sync::Mutex<()>,
-        /// When this leader was first asked to commit a member's new address: the term and the time.
-        /// The first such request of a later term replaces the value.
+        /// When this leader was first asked to commit a member's new address: the term and the
+        /// time. The first such request of a later term replaces the value.
         first_move: Mutex<Option<(Term, rt::Instant<E>)>>,
         /// Rate-limits the log line about a process that runs on a copy of this node's directory.
         copy_lines: Mutex<Quiet<rt::Instant<E>>>,

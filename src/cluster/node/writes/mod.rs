@@ -1,7 +1,7 @@
 //! Takes an encoded command, or a tick, to the leader and into its log.
 //!
-//! Any node submits a command, and repeats attempts as long as that is safe. The leader lets it join
-//! a group (`gathering`), reserves room for it (`quota`, `ledger`), and passes it to Raft.
+//! Any node submits a command, and repeats attempts as long as that is safe. The leader lets it
+//! join a group (`gathering`), reserves room for it (`quota`, `ledger`), and passes it to Raft.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,9 @@
 //! `Fetch`: the records of `__cluster_metadata` (KIP-595).
 //!
-//! Records come from the state's log in memory, or from the [archive](crate::kafka::archive). Applied
-//! records never diverge, so only the records of Kafka's own leaders are ever cut. Logs of another
-//! history are refused: see [`KafkaMode::first_offset`] and [`divergence`](super::divergence).
+//! Records come from the state's log in memory, or from the [archive](crate::kafka::archive).
+//! Applied records never diverge, so only the records of Kafka's own leaders are ever cut. Logs of
+//! another history are refused: see [`KafkaMode::first_offset`] and
+//! [`divergence`](super::divergence).
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! The old and new values in each entry, and in the objects that no record describes: jobs, cordons,
-//! healing and guard rails. No secret gets past this file.
+//! The old and new values in each entry, and in the objects that no record describes: jobs,
+//! cordons, healing and guard rails. No secret gets past this file.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
