@@ -9,10 +9,10 @@ use yakt_base::machine::command::{self, Label};
 use yakt_metadata::{Command, Phase, State, Submission, Uuid};
 
 use super::encoder::Encoder;
-use super::log::snapshots;
 use super::protocol::batch::EncodedRecord;
 use super::protocol::records::LogRecord;
 use super::render;
+use super::snapshots;
 
 /// The content of a [`Proposal`].
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,13 +11,14 @@
 //! | `presence`, `chores` | `Presence` | turns Kafka mode on and lists the controllers; the leader's periodic changes |
 //! | `admin` | `AdminRequests` | topics, configs, ACLs and the other requests of tools |
 //! | `brokers` | `BrokerRequests` | registrations, heartbeats and ISR changes |
-//! | `log` | `LogServer` | fetches, snapshots, and the description of the quorum |
+//! | `log` | `LogServer` | fetches, and the description of the quorum |
 //! | `migration` | `Migration` | the move from and to Kafka's controllers |
 //! | `reach` | `Reachability` | tries the nodes' addresses, and passes on a lead that no broker reaches |
 //! | `broker_client` | `BrokerClient` | asks brokers for the sizes and the ends of their logs |
 //! | `link` | `Dialer` | connections to Kafka's servers |
 //! | `access`, `session` | `AccessControl` | the rights of a caller; the user of a connection |
-//! | `readers`, `archive` | `Readers`, `Archive` | the progress of the log's readers; the records on the disk |
+//! | `snapshots`, `archive` | `Snapshots`, `Archive` | the snapshots that brokers read; the records on the disk |
+//! | `readers` | `Readers` | the progress of the processes that read the log |
 //! | `local` | `LocalController` | this node's settings, leadership and warnings |
 //!
 //! The other modules contain the settings, and Kafka's forms of records, errors and messages.
@@ -77,6 +78,7 @@ mod render;
 mod security;
 mod server;
 mod session;
+mod snapshots;
 
 pub use self::mapping::PrincipalRules;
 pub use self::migration::folder;

@@ -7,18 +7,17 @@ use std::sync::Arc;
 
 use yakt_cluster::env::Env;
 
-use self::snapshots::Snapshots;
 use super::access::AccessControl;
 use super::archive::Archive;
 use super::local::LocalController;
 use super::migration::ReaderGate;
 use super::readers::Readers;
+use super::snapshots::Snapshots;
 
 mod divergence;
 mod fetch;
 mod fetch_snapshot;
 mod quorum;
-pub(super) mod snapshots;
 
 /// The handlers of those requests.
 pub(super) struct LogServer<E: Env> {

@@ -15,8 +15,8 @@ use super::log::checkpoint_name;
 use super::rescue::check_returned;
 use super::{META_PROPERTIES, METADATA_FOLDER, QUORUM_STATE, Rescue};
 use crate::api::ExportedController;
-use crate::kafka::log::snapshots;
 use crate::kafka::render;
+use crate::kafka::snapshots;
 
 /// A controller in the form of `controller.quorum.voters`: `ID@HOST:PORT`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -12,12 +12,12 @@ use yakt_metadata::{
 use super::parse::Parser;
 use super::pending::{Pending, SnapshotReader};
 use super::phase_driver::Packer;
-use crate::kafka::log::snapshots;
 use crate::kafka::number::long;
 use crate::kafka::options::KafkaOptions;
 use crate::kafka::protocol::batch::{Batch, BatchWriter, EncodedRecord};
 use crate::kafka::protocol::brokers::BrokerListener;
 use crate::kafka::protocol::records::{self, LogRecord};
+use crate::kafka::snapshots;
 use crate::kafka::{encoder, render};
 
 mod arrivals;

@@ -15,11 +15,11 @@ use yakt_metadata::{Entry, Phase, RecordOffset, State, Succession};
 
 use self::download::Download;
 use self::outline::Outline;
-use crate::kafka::local::leadership::Leadership;
-use crate::kafka::number::{checked, long};
-use crate::kafka::protocol::batch::EncodedRecord;
-use crate::kafka::protocol::quorum::SnapshotId;
-use crate::kafka::render;
+use super::local::leadership::Leadership;
+use super::number::{checked, long};
+use super::protocol::batch::EncodedRecord;
+use super::protocol::quorum::SnapshotId;
+use super::render;
 
 mod download;
 mod outline;
@@ -123,7 +123,7 @@ fn free<E: Env>(snapshot: Arc<Snapshot>) {
 }
 
 #[cfg(any(test, feature = "inspect"))]
-pub(in crate::kafka) fn encode(state: &State, epoch: i32) -> Bytes {
+pub(super) fn encode(state: &State, epoch: i32) -> Bytes {
     outline(state, epoch).encode_all()
 }
 
@@ -140,7 +140,7 @@ fn outline(state: &State, epoch: i32) -> Outline {
 }
 
 /// A snapshot with the control records `head`. `keep` chooses among the entries after the topics.
-pub(in crate::kafka) fn encode_with(
+pub(super) fn encode_with(
     state: &State,
     epoch: i32,
     head: &[EncodedRecord],
