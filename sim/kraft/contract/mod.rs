@@ -1,5 +1,5 @@
 //! Measures how much of the HTTP contract a sweep (a run of many seeds) has exercised. The document
-//! [`openapi`] describes this contract.
+//! [`openapi()`] describes this contract.
 //!
 //! The document is split into *points*. A point is an operation, one of its answers, an error code,
 //! or one form of a field or parameter. Examples of forms are an integer, a UUID, `null` and an

@@ -375,7 +375,7 @@ impl State {
         }
     }
 
-    /// Whether `metadata.version` is at least at this [`level`].
+    /// Whether `metadata.version` is at least at this [level](crate::level).
     pub fn has_level(&self, level: u16) -> bool {
         self.features.metadata_level.unwrap_or_else(|| self.feature_level(METADATA_VERSION))
             >= level
