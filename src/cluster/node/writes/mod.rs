@@ -243,8 +243,7 @@ impl<E: Env> Writes<E> {
         limit: Duration,
     ) -> AttemptResult {
         // After completing its own removal and restarting, a former leader still reports itself as
-        // the leader. But its Raft never answers writes. (Found by simulation: swarm, seed
-        // 8400001188.)
+        // the leader. But its Raft never answers writes.
         if self.member.roles.latest().state != ServerState::Leader {
             return AttemptResult::NotTaken;
         }
