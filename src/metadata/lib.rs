@@ -125,7 +125,7 @@ pub use self::state::unrecorded::Unrecorded;
 pub use self::state::{
     Divergence, Entry, Healing, Inheritor, JobState, KafkaMode, MinIsr, PartitionEntry,
     PartitionKey, Phase, ReplicaMoves, Restraint, Row, SealProof, Standing, State, StoredJob,
-    Succession, TopicEntry, has_leapt_since, seal_end,
+    Succession, Takeover, TopicEntry, has_leapt_since, seal_end,
 };
 pub(crate) use self::state::{Flight, PartitionTroubles};
 pub use self::value::{

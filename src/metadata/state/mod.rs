@@ -85,7 +85,8 @@ pub(super) use self::invariants::InvariantCheck;
 pub(crate) use self::jobs::{Flight, HeldRate, Jobs, Side};
 pub use self::jobs::{JobState, PartitionKey, ReplicaMoves, StoredJob};
 pub use self::kafka::{
-    Divergence, Inheritor, KafkaMode, Phase, SealProof, Succession, has_leapt_since, seal_end,
+    Divergence, Inheritor, KafkaMode, Phase, SealProof, Succession, Takeover, has_leapt_since,
+    seal_end,
 };
 pub(crate) use self::kafka::{
     PhaseSwitch, Tail, first_epochs, resume_after_loss, seal_uses, skipped_producer_ids,

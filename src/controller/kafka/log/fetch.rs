@@ -20,7 +20,7 @@ use crate::kafka::archive::{Borrowed, Budget, Found};
 use crate::kafka::encoder;
 use crate::kafka::local::Trouble;
 use crate::kafka::local::leadership::Leadership;
-use crate::kafka::migration::{Fit, Stop, fit, high_watermark, is_rescued, tail_of};
+use crate::kafka::migration::{Admission, Fetch, Fit, fit, high_watermark, is_rescued, tail_of};
 use crate::kafka::number::{checked, int, long, millis, offset};
 use crate::kafka::protocol::batch::{BatchWriter, EncodedRecord};
 use crate::kafka::protocol::quorum::{
@@ -224,11 +224,11 @@ impl<E: Env> LogServer<E> {
         if fit == Fit::Continues {
             self.readers.observers.note(self.local.node().env(), broker, asked, long(end));
         }
-        if !self.gate.admits(now, broker, asked, &fit) {
+        let fetch = Fetch { state, epoch: now.epoch, reader: broker, asked, fit: &fit };
+        let Admission::UpTo(limit) = self.gate.admit(&fetch) else {
             return (leaderless(code::NOT_LEADER_OR_FOLLOWER, asked), Next::Wait);
-        }
+        };
         self.readers.strays.fetched(broker);
-        let limit = self.gate.limit_for(now, broker, asked, &fit);
         let high_watermark = high_watermark(state, from.get(), limit).map_or(-1, long);
         let limit = limit.unwrap_or(u64::MAX);
         let answer = FetchedPartition { high_watermark, log_start_offset: long(first), ..answer };
@@ -253,7 +253,7 @@ impl<E: Env> LogServer<E> {
                 sometimes!("a running Kafka broker gets a snapshot", from > RecordOffset::ZERO);
                 let snapshot = self.snapshots.offer(now, broker, from);
                 if snapshot.end_offset.unsigned_abs() > limit {
-                    self.gate.note_stop(broker, Stop::NeedsSeal);
+                    self.gate.note_needs_seal(broker);
                     return (answer, Next::Wait);
                 }
                 (FetchedPartition { snapshot, ..answer }, Next::Send)

@@ -55,6 +55,7 @@ impl<E: Env> LogServer<E> {
             Some(error) => Err(error),
             None => {
                 self.readers.strays.fetched(request.replica_id);
+                self.gate.note_download(request.replica_id);
                 self.chunk(asked, request.max_bytes).await
             }
         };

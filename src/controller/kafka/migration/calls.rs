@@ -7,13 +7,16 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use yakt_cluster::env::{Env, rt};
-use yakt_metadata::{Host, KafkaMode, KafkaVoter, Position};
+use yakt_metadata::{Host, KafkaVoter, Position};
 
+use super::machine::{Survey, Vote, is_taken};
 use super::parse::Parser;
 use crate::kafka::link::{Dialer, Link};
 use crate::kafka::local::LocalController;
 use crate::kafka::number::{int, long};
-use crate::kafka::protocol::election::{Begin, BeginQuorumEpochRequest, BeginTopic};
+use crate::kafka::protocol::election::{
+    Begin, BeginQuorumEpochRequest, BeginTopic, Candidacy, VoteRequest, VoteTopic,
+};
 use crate::kafka::protocol::quorum::{
     ApiVersionsRequest, DescribeClusterRequest, DescribeQuorumRequest, DescribeQuorumResponse,
     Endpoint, FetchPartition, FetchRequest, FetchTopic, FetchedPartition, Leader, NodeEndpoint,
@@ -124,6 +127,39 @@ impl<'a, E: Env> Peer<'a, E> {
         ))
     }
 
+    /// Asks for the vote of `voter` in `epoch`, for a log that ends at `end`.
+    pub(super) async fn vote(
+        &mut self,
+        voter: &KafkaVoter,
+        epoch: i32,
+        end: Position,
+    ) -> Result<Vote, String> {
+        let local = &self.quorum.local;
+        let candidacy = Candidacy {
+            index: 0,
+            epoch,
+            id: int(local.own().id),
+            // Two shadows of one quorum may have the same ids, and must not share their votes.
+            directory: local.node().status().cluster_id.unwrap_or_default(),
+            voter_directory: voter.directory,
+            last_epoch: end.epoch,
+            end_offset: long(end.end),
+            is_pre_vote: false,
+        };
+        let request = VoteRequest {
+            cluster_id: self.quorum.known_cluster_id(),
+            voter_id: int(voter.id),
+            topics: vec![VoteTopic {
+                name: METADATA_TOPIC.to_owned(),
+                partitions: vec![candidacy],
+            }],
+        };
+        let response = self.call(&request, 1).await?;
+        self.check(response.error)?;
+        let voted = self.only(response.topics.into_iter().flat_map(|topic| topic.partitions))?;
+        Ok(Vote { is_granted: voted.is_granted, epoch: voted.leader_epoch })
+    }
+
     /// Tells `voter` that this node leads in `epoch`. Returns the leader that it then follows, and that
     /// leader's address.
     pub(super) async fn begin_epoch(
@@ -212,18 +248,6 @@ impl<'a, E: Env> Peer<'a, E> {
     }
 }
 
-/// The leaders that Kafka's controllers name.
-#[derive(Default)]
-pub(super) struct Survey {
-    /// The number of controllers that have answered.
-    pub(super) answers: usize,
-    /// The highest epoch in an answer.
-    pub(super) epoch: i32,
-    /// The leader with the highest epoch, and its address.
-    pub(super) leader: Option<(Leader, String)>,
-    pub(super) error: Option<String>,
-}
-
 /// Kafka's controllers as a whole: their addresses, and their leader.
 pub(super) struct KafkaQuorum<E: Env> {
     local: Arc<LocalController<E>>,
@@ -289,21 +313,10 @@ impl<E: Env> KafkaQuorum<E> {
         }
     }
 
-    /// Whether a node listens at `addr`, so that no process of Kafka can. A refused connection shows
-    /// less, because a firewall may refuse it for a process that runs.
+    /// See [`is_taken`].
     pub(super) fn is_taken(&self, addr: &str) -> bool {
-        let has_address =
-            |it: &KafkaMode| it.controllers().any(|it| it.host.with_port(it.port) == addr);
-        self.local.node().image().is_some_and(|it| it.state.kafka().is_some_and(has_address))
-    }
-
-    /// Whether this Kafka id is that of a node, and of no voter of Kafka.
-    pub(super) fn is_node(&self, id: i32) -> bool {
         let view = self.local.node().image();
-        view.as_ref().and_then(|it| it.state.kafka()).is_some_and(|kafka| {
-            kafka.controllers().any(|it| int(it.id) == id)
-                && kafka.succession.voters.iter().all(|it| int(it.id) != id)
-        })
+        view.is_some_and(|view| view.state.kafka().is_some_and(|kafka| is_taken(kafka, addr)))
     }
 
     /// The leader that Kafka's voters or the controllers of `--kafka-shadow` name.

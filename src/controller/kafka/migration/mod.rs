@@ -5,15 +5,12 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `drive`, `phase_driver` | the leader's work in each phase; its way into the log |
-//! | `shadow`, `election`, `announce` | follows Kafka's leader; wins the votes; calls the voters |
-//! | `claim` | brings a seal, or the voters of a handback, to a majority |
-//! | `seal_records`, `seal` | the records of a seal; the proof that each voter has read them |
-//! | `arrivals` | waits for the brokers after a takeover, or hands back |
-//! | `formatted` | notes which signposts have a log of another quorum |
-//! | `gate` | answers readers whose logs Kafka has written |
+//! | `machine` | the leader's decisions in each phase, and their safety argument |
+//! | `drive`, `steps` | runs the machine, and does its I/O; the way into the log |
+//! | `shadow` | follows Kafka's leader |
+//! | `seal_records`, `probe` | the records of a seal; the proof that a voter has read them |
+//! | `gate`, `fit` | lets readers reach the machine; compares their logs with this one |
 //! | `checks`, `inquiry` | the obstacles to each step of the operator; the settings of Kafka's processes |
-//! | `news` | the leader's memory of Kafka's controllers |
 //! | `folder`, `fold` | import and export; a state from files |
 //! | `salvage`, `wide` | the records in those files that exceed YAKt's limits |
 //! | `pending`, `parse` | Kafka's batches, transactions and records |
@@ -21,29 +18,26 @@
 
 pub mod folder;
 
-mod announce;
-mod arrivals;
 mod calls;
 mod checks;
-mod claim;
 mod drive;
-mod election;
+mod fit;
 mod fold;
-mod formatted;
 mod gate;
 mod inquiry;
-mod news;
+mod machine;
 mod parse;
 mod pending;
-mod phase_driver;
+mod probe;
 mod salvage;
-mod seal;
 mod seal_records;
 mod shadow;
+mod steps;
 #[cfg(test)]
 mod tests;
 mod wide;
 
 pub(super) use self::drive::Migration;
-pub(super) use self::gate::{Fit, ReaderGate, fit, high_watermark, is_rescued, tail_of};
-pub(super) use self::news::seal::Stop;
+pub(super) use self::fit::{Fit, fit, high_watermark, is_rescued, tail_of};
+pub(super) use self::gate::ReaderGate;
+pub(super) use self::machine::{Admission, Fetch};

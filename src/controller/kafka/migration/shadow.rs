@@ -7,10 +7,13 @@ use yakt_cluster::env::{Env, rt};
 use yakt_cluster::http::sharing::aside;
 use yakt_metadata::{BrokerId, Position, Switch};
 
-use super::calls::{ANONYMOUS, Peer};
+use super::calls::{ANONYMOUS, KafkaQuorum, Peer};
+use super::gate::ReaderGate;
+use super::machine::{CopyNews, Drained, Halt};
 use super::parse::Parser;
 use super::pending::{Pending, SnapshotReader};
-use super::phase_driver::{Halt, Packer, PhaseDriver};
+use super::steps::{Packer, StepWriter};
+use crate::kafka::local::{LocalController, Trouble};
 use crate::kafka::number::{checked, int, long};
 use crate::kafka::protocol::METADATA_TOPIC;
 use crate::kafka::protocol::quorum::{
@@ -35,9 +38,17 @@ const BRIEF_RECORDS: usize = 256;
 /// Pause between two looks for a snapshot beyond a record that YAKt cannot hold.
 const DETOUR_INTERVAL: Duration = Duration::from_secs(2);
 
+/// Longest time, and largest number of fetches, for the last records of a leader that keeps
+/// writing.
+const DRAIN_LIMIT: Duration = Duration::from_millis(500);
+const DRAINS_MAX: usize = 16;
+
 /// A connection to Kafka's leader of one epoch. It must be dropped after an error.
 pub(super) struct Follower<'a, E: Env> {
-    driver: &'a PhaseDriver<'a, E>,
+    local: &'a LocalController<E>,
+    quorum: &'a KafkaQuorum<E>,
+    steps: &'a StepWriter<'a, E>,
+    gate: &'a ReaderGate<E>,
     peer: Peer<'a, E>,
     /// The id in the fetches.
     reader: i32,
@@ -47,13 +58,17 @@ pub(super) struct Follower<'a, E: Env> {
 }
 
 /// The result of one fetch.
-#[derive(PartialEq, Eq)]
-pub(super) enum Fetched {
+enum Fetched {
     /// The leader has no further record.
     Nothing,
     /// The pending records have changed.
     Records,
     Snapshot(Position),
+}
+
+/// The end of the stored log. The default stands in while the node has no state.
+fn stored_end<E: Env>(local: &LocalController<E>) -> Position {
+    local.node().image().map(|view| view.state.sealed_position()).unwrap_or_default()
 }
 
 fn offered(answer: &FetchedPartition) -> Option<Position> {
@@ -65,15 +80,20 @@ fn offered(answer: &FetchedPartition) -> Option<Position> {
 
 impl<'a, E: Env> Follower<'a, E> {
     /// Finds the leader, and stores it, so that every node can name it to brokers.
-    pub(super) async fn meet(driver: &'a PhaseDriver<'a, E>) -> Result<Self, Halt> {
-        let mut peer = driver.quorum.find_old_leader().await?;
-        let (quorum, voters) = peer.describe().await?;
-        let cluster_id = match driver.quorum.known_cluster_id() {
+    pub(super) async fn meet(
+        local: &'a LocalController<E>,
+        quorum: &'a KafkaQuorum<E>,
+        steps: &'a StepWriter<'a, E>,
+        gate: &'a ReaderGate<E>,
+    ) -> Result<Self, Halt> {
+        let mut peer = quorum.find_old_leader().await?;
+        let (described, voters) = peer.describe().await?;
+        let cluster_id = match quorum.known_cluster_id() {
             Some(id) => id,
             None => peer.cluster_id().await?,
         };
-        let leader = (peer.only(checked(quorum.leader_id).into_iter())?, quorum.leader_epoch);
-        if leader.1 < driver.position().epoch {
+        let leader = (peer.only(checked(described.leader_id).into_iter())?, described.leader_epoch);
+        if leader.1 < stored_end(local).epoch {
             return Err(format!(
                 "{} leads in epoch {}, but the shadow has later records",
                 peer.addr, leader.1
@@ -81,19 +101,19 @@ impl<'a, E: Env> Follower<'a, E> {
             .into());
         }
         // A static quorum would count a fetch under a voter's id as that voter's copy.
-        let is_taken = voters.iter().any(|voter| voter.id == driver.local.own().id);
-        let reader = if is_taken { ANONYMOUS } else { int(driver.local.own().id) };
-        let is_known = driver.local.node().image().is_some_and(|view| {
+        let is_taken = voters.iter().any(|voter| voter.id == local.own().id);
+        let reader = if is_taken { ANONYMOUS } else { int(local.own().id) };
+        let is_known = local.node().image().is_some_and(|view| {
             let own = view.state.kafka().map(|kafka| &kafka.succession);
             own.is_some_and(|it| {
                 it.leader == Some(leader) && (it.is_dynamic || it.voters == voters)
             })
         });
         if !is_known {
-            driver.take(Switch::Meet { cluster_id, voters, leader }).await?;
+            steps.take(Switch::Meet { cluster_id, voters, leader }).await?;
         }
-        let pending = Pending::new(Parser::new(driver.local.options()), driver.position());
-        Ok(Self { driver, peer, reader, leader, pending, high_watermark: None })
+        let pending = Pending::new(Parser::new(local.options()), stored_end(local));
+        Ok(Self { local, quorum, steps, gate, peer, reader, leader, pending, high_watermark: None })
     }
 
     /// Copies the log for as long as this controller leads.
@@ -111,14 +131,14 @@ impl<'a, E: Env> Follower<'a, E> {
     /// Fetches once, and stores the committed records. Returns whether the shadow has all of them.
     pub(super) async fn advance(&mut self, wait_ms: i32) -> Result<bool, Halt> {
         let fetched = self.fetch(wait_ms).await;
-        let (asked, from) = (rt::now::<E>(), self.pending.start());
+        let (asked, from) = (self.gate.now(), self.pending.start());
         // The batches before a bad record are stored too.
         let records = self.pending.take(self.high_watermark.unwrap_or(0));
         if !records.is_empty() {
             let packer = Packer::new::<E>();
             let packer =
                 aside(records.len() > BRIEF_RECORDS, async { packer.with(records) }).await?;
-            self.driver
+            self.steps
                 .deliver(packer, |transfer| Switch::Inherit { from, snapshot: None, transfer })
                 .await?;
         }
@@ -126,13 +146,26 @@ impl<'a, E: Env> Follower<'a, E> {
             self.load(end).await?;
         }
         let is_current = self.high_watermark.is_some_and(|it| it <= self.pending.end().end);
-        let mut news = self.driver.news.lock();
-        (news.trouble, news.caught_up) = (None, is_current.then_some(asked).or(news.caught_up));
+        self.note(CopyNews::Stored(is_current.then_some(asked)));
         Ok(is_current)
     }
 
+    /// Fetches up to the end of the leader's log, and stores nothing.
+    pub(super) async fn drain(&mut self) -> Drained {
+        let limit = self.gate.now() + DRAIN_LIMIT;
+        let mut fetched = Ok(Fetched::Records);
+        for _ in 0..DRAINS_MAX {
+            fetched = self.fetch(0).await;
+            if !matches!(fetched, Ok(Fetched::Records)) || self.gate.now() > limit {
+                break;
+            }
+        }
+        let changes_voters = self.pending.changes_voters();
+        Drained { result: fetched.map(drop), end: self.pending.end(), changes_voters }
+    }
+
     /// Fetches once, and stores nothing.
-    pub(super) async fn fetch(&mut self, wait_ms: i32) -> Result<Fetched, Halt> {
+    async fn fetch(&mut self, wait_ms: i32) -> Result<Fetched, Halt> {
         let (start, end) = (self.pending.start(), self.pending.end());
         let answer = self.ask(self.reader, end, wait_ms).await?;
         if let Some(snapshot) = offered(&answer).filter(|it| it.end > start.end) {
@@ -162,27 +195,30 @@ impl<'a, E: Env> Follower<'a, E> {
         let (answer, _) = self.peer.fetch(reader, self.leader.1, from, wait_ms).await?;
         self.peer.check(answer.error)?;
         self.high_watermark = answer.high_watermark.try_into().ok();
-        if self.high_watermark.is_some() {
-            self.driver.news.lock().high_watermark = self.high_watermark;
+        if let Some(offset) = self.high_watermark {
+            self.note(CopyNews::HighWatermark(offset));
         }
         Ok(answer)
     }
 
+    fn note(&self, progress: CopyNews) {
+        self.gate.consult(|machine, _| machine.note_copy(progress));
+    }
+
     fn begin_again(&mut self) {
-        self.pending =
-            Pending::new(Parser::new(self.driver.local.options()), self.driver.position());
+        self.pending = Pending::new(Parser::new(self.local.options()), stored_end(self.local));
     }
 
     /// Replaces the state by a snapshot, in one step.
     async fn load(&mut self, end: Position) -> Result<(), Halt> {
-        let mut reader = SnapshotReader::new(Parser::new(self.driver.local.options()));
-        let (mut packer, from) = (Packer::new::<E>(), self.driver.position());
+        let mut reader = SnapshotReader::new(Parser::new(self.local.options()));
+        let (mut packer, from) = (Packer::new::<E>(), stored_end(self.local));
         let snapshot = SnapshotId { end_offset: long(end.end), epoch: end.epoch };
         let mut asked =
             SnapshotPartition { leader_epoch: self.leader.1, snapshot, ..Default::default() };
         loop {
             let request = FetchSnapshotRequest {
-                cluster_id: self.driver.quorum.known_cluster_id(),
+                cluster_id: self.quorum.known_cluster_id(),
                 replica_id: self.reader,
                 max_bytes: CHUNK_BYTES,
                 topics: vec![SnapshotTopic {
@@ -198,13 +234,13 @@ impl<'a, E: Env> Follower<'a, E> {
             asked.position += long(length as u64);
             let reading = async { reader.feed(chunk.bytes, |record| packer.push(record)) };
             aside(length > BRIEF_BYTES, reading).await.map_err(Halt::Unfit)?;
-            self.driver.send(&mut packer).await?;
+            self.steps.send(&mut packer).await?;
             if length == 0 || asked.position >= chunk.size {
                 break;
             }
         }
         reader.finish().map_err(Halt::Unfit)?;
-        self.driver
+        self.steps
             .deliver(packer, |transfer| Switch::Inherit { from, snapshot: Some(end), transfer })
             .await?;
         tracing::info!(offset = end.end, "loaded a snapshot of Kafka's metadata");
@@ -214,12 +250,14 @@ impl<'a, E: Env> Follower<'a, E> {
 
     /// Waits for a later snapshot that YAKt can hold. A reader at offset 0 is offered the newest.
     async fn detour(&mut self, mut unfit: Halt) -> Result<(), Halt> {
-        let mut tried = self.driver.position();
+        let mut tried = stored_end(self.local);
         loop {
-            self.driver.report(&format!(
+            let trouble = format!(
                 "{unfit}. Upgrade YAKt, or remove this from Kafka; the shadow then continues at \
                  Kafka's next snapshot"
-            ));
+            );
+            self.local.warn(Trouble::Migration, format_args!("{trouble}"));
+            self.note(CopyNews::Stuck(trouble));
             rt::sleep::<E>(DETOUR_INTERVAL).await;
             let answer = self.ask(ANONYMOUS, Position::default(), 0).await?;
             let Some(end) = offered(&answer).filter(|end| *end > tried) else { continue };

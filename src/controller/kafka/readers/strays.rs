@@ -44,7 +44,7 @@ impl<I: openraft::Instant> Strays<I> {
     }
 
     /// The time since the first call after the last fetch of `replica`, within `epoch`.
-    pub(in crate::kafka) fn silence(&self, replica: i32, epoch: i32, now: I) -> Duration {
+    fn silence(&self, replica: i32, epoch: i32, now: I) -> Duration {
         let mut all = self.0.lock();
         let stray = all.entry(replica).or_insert(Stray { since: now, epoch, patience: PATIENCE });
         if stray.epoch != epoch {

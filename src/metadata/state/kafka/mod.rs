@@ -39,7 +39,7 @@ pub use self::reimport::has_leapt_since;
 pub(crate) use self::resume::{first_epochs, resume_after_loss, skipped_producer_ids};
 pub use self::succession::{Phase, Succession};
 pub(crate) use self::succession::{PhaseSwitch, Tail, seal_uses};
-pub use self::takeover::{SealProof, seal_end};
+pub use self::takeover::{SealProof, Takeover, seal_end};
 
 type ClientConfigs = OrdMap<ClientResource, BTreeMap<ConfigName, ConfigValue>>;
 

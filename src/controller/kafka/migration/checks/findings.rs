@@ -6,11 +6,10 @@ use std::time::Duration;
 use yakt_cluster::node::REQUEST_DEADLINE;
 use yakt_metadata::named;
 
+use crate::kafka::migration::machine::CURRENT;
+
 /// Longest wait of a check for other processes. The rest of the request's time is for the step.
 pub(super) const ASK_LIMIT: Duration = REQUEST_DEADLINE.saturating_sub(Duration::from_secs(1));
-
-/// A replica is current if it had every record this long ago. Kafka's fetch timeout is 2 s.
-pub(super) const CURRENT: Duration = Duration::from_secs(5);
 
 /// Whether the time `then_ms` is at most [`CURRENT`] before `now_ms`.
 pub(super) fn is_recent(then_ms: i64, now_ms: i64) -> bool {

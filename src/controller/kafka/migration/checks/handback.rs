@@ -13,11 +13,12 @@ use yakt_metadata::{
 
 use super::MigrationChecks;
 use super::findings::Culprit::{Cluster, Controller};
-use super::findings::{ASK_LIMIT, CURRENT, Findings, is_recent};
+use super::findings::{ASK_LIMIT, Findings, is_recent};
 use crate::kafka::items::each;
 use crate::kafka::migration::calls::Peer;
 use crate::kafka::migration::folder::check_returned;
 use crate::kafka::migration::inquiry::{Process, Role};
+use crate::kafka::migration::machine::CURRENT;
 use crate::kafka::number::int;
 use crate::kafka::readers::observers::wall_clock_ms;
 use crate::service::preflight::foreign_log;

@@ -21,9 +21,10 @@ use yakt_cluster::node::ServiceFuture;
 use yakt_metadata::{KafkaMode, Phase, State, Switch};
 
 use self::findings::{Culprit, Findings};
+use self::signposts::{idle_signposts, overdue_proofs};
 use super::calls::KafkaQuorum;
+use super::gate::ReaderGate;
 use super::inquiry::{SettingsInquiry, has_led};
-use super::news::SharedNews;
 use crate::kafka::access::AccessControl;
 use crate::kafka::archive::{Archive, PROFILE_REQUEST};
 use crate::kafka::local::LocalController;
@@ -55,7 +56,7 @@ pub(super) struct MigrationChecks<E: Env> {
     inquiry: SettingsInquiry<E>,
     readers: Arc<Readers<E>>,
     reach: Arc<Reachability<E>>,
-    news: SharedNews<E>,
+    gate: ReaderGate<E>,
 }
 
 impl<E: Env> MigrationChecks<E> {
@@ -63,7 +64,7 @@ impl<E: Env> MigrationChecks<E> {
         local: &Arc<LocalController<E>>,
         readers: Arc<Readers<E>>,
         reach: Arc<Reachability<E>>,
-        news: SharedNews<E>,
+        gate: ReaderGate<E>,
     ) -> Self {
         Self {
             local: Arc::clone(local),
@@ -72,7 +73,7 @@ impl<E: Env> MigrationChecks<E> {
             inquiry: SettingsInquiry::new(local),
             readers,
             reach,
-            news,
+            gate,
         }
     }
 
@@ -143,36 +144,33 @@ impl<E: Env> MigrationChecks<E> {
 
 impl<E: Env> Preflight for MigrationChecks<E> {
     fn report(&self, state: &State) -> Report {
-        let (age, running, needs) =
-            (self.inquiry.age(), self.running_signposts(), self.needs(state));
+        // This comes first, because it also drops the inquiry's answers from an earlier turn.
+        let age = self.inquiry.age();
+        let needs = self.needs(state);
+        let news = self.gate.observed();
         let under_kafka =
             state.kafka().filter(|_| state.phase() == Phase::Shadow && has_led(state));
-        let (dead, stranded) = {
-            let news = self.news.lock();
-            (news.seals.dead.clone(), news.stranded.clone())
-        };
         let details = Details {
-            idle: self.idle_signposts(state),
-            dead,
-            unproven: self.overdue_proofs(state),
-            stranded,
+            idle: idle_signposts(state, &news),
+            unproven: overdue_proofs(state, &news),
+            dead: news.dead,
+            stranded: news.stranded,
             wrong_addresses: self.reach.wrong_addresses(),
             bad_settings: self.reach.bad_settings(),
             warnings: under_kafka
                 .map(|it| self.dangers_under_kafka(state, &it.succession.voters))
                 .unwrap_or_default(),
         };
-        let news = self.news.lock();
         Report {
             turn: state.kafka().map_or(0, |it| it.succession.turn),
             age,
             lag: news.high_watermark.map(|it| it.saturating_sub(state.kafka_position().end)),
-            behind: news.caught_up.map(|at| rt::now::<E>() - at),
+            behind: news.behind,
             // The work notices the end of its turn a moment later.
-            trouble: news.trouble.clone().filter(|_| {
+            trouble: news.trouble.filter(|_| {
                 news.phase.as_ref().map(discriminant) == Some(discriminant(&state.phase()))
             }),
-            running,
+            running: news.running,
             needs,
             details,
         }

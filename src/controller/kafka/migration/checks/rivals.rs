@@ -9,6 +9,7 @@ use super::MigrationChecks;
 use super::findings::{ASK_LIMIT, Culprit, Findings};
 use crate::kafka::items::each;
 use crate::kafka::migration::calls::Peer;
+use crate::kafka::migration::machine::is_node;
 use crate::kafka::number::int;
 
 impl<E: Env> MigrationChecks<E> {
@@ -31,7 +32,7 @@ impl<E: Env> MigrationChecks<E> {
         }
         // A signpost may still name a lost node, or its leader from before the takeover.
         let (leader, addr) = seen.leader.filter(|(it, _)| {
-            !self.quorum.is_node(it.id) && own.taken_at.is_none_or(|at| it.epoch > at.epoch)
+            !is_node(kafka, it.id) && own.taken_at.is_none_or(|at| it.epoch > at.epoch)
         })?;
         let is_rival = own.voters.iter().any(|it| int(it.id) == leader.id)
             || Peer::new(&self.quorum, addr).describe().await.is_ok();

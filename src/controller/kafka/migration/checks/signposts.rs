@@ -10,9 +10,10 @@ use yakt_cluster::node::MemberStatus;
 use yakt_metadata::{BrokerId, GuardRails, KafkaMode, KafkaVoter, Phase, State, named};
 
 use super::MigrationChecks;
-use super::findings::{ASK_LIMIT, CURRENT, Culprit, Findings};
+use super::findings::{ASK_LIMIT, Culprit, Findings};
 use crate::kafka::migration::inquiry::settings::items;
 use crate::kafka::migration::inquiry::{ADDRESS_LISTS, Role};
+use crate::kafka::migration::machine::Observed;
 use crate::service::preflight::SETTLING;
 
 /// The form in which `[ID@]HOST:PORT` is compared.
@@ -105,42 +106,6 @@ impl<E: Env> MigrationChecks<E> {
         all
     }
 
-    /// The signposts that have answered for a while without fetching.
-    pub(super) fn idle_signposts(&self, state: &State) -> Vec<BrokerId> {
-        let (mut all, news) = (self.running_signposts(), self.news.lock());
-        let is_idle =
-            |id: &BrokerId| news.fetched.get(id).is_some_and(|at| rt::now::<E>() - *at >= SETTLING);
-        all.retain(|id| state.phase() == Phase::Leading && is_idle(id));
-        all
-    }
-
-    /// Names each former voter whose proof of the seal needs the operator.
-    pub(super) fn overdue_proofs(&self, state: &State) -> Vec<String> {
-        let due = self.news.lock().seals.due.clone();
-        let is_overdue =
-            |id: &BrokerId| due.get(id).is_some_and(|at| rt::now::<E>() - *at >= SETTLING);
-        let text = |id| {
-            let is_held = state.takeover().is_some_and(|it| it.holds_back(id));
-            let effect =
-                if is_held { "gets no further records" } else { "could become a second leader" };
-            format!(
-                "controller {id} has not shown that it has read the seal, so it {effect}; let all old \
-                 controllers and the nodes reach each other, or end its process and run \
-                 `yakt kafka takeover --stopped {id}`"
-            )
-        };
-        state.unproven_voters().into_iter().filter(is_overdue).map(text).collect()
-    }
-
-    pub(in crate::kafka::migration) fn running_signposts(&self) -> Vec<BrokerId> {
-        let (news, now) = (self.news.lock(), rt::now::<E>());
-        news.signposts
-            .iter()
-            .filter(|(_, (at, _))| now - *at <= CURRENT)
-            .map(|(id, _)| *id)
-            .collect()
-    }
-
     /// A stopped signpost helps no broker, so it can be retired while another one runs. The last
     /// one stays, because `yakt health` would otherwise hide the danger.
     pub(super) async fn check_retirement(
@@ -158,7 +123,7 @@ impl<E: Env> MigrationChecks<E> {
                 "it may run without having read the seal; let it reach the nodes, or end its process \
                  and run `yakt kafka takeover --stopped {id}`"));
         }
-        let running = self.running_signposts();
+        let running = self.gate.observed().running;
         // It would go on observing, and a handback would take it for a new controller.
         for id in state.foreign_voters().filter(|id| ids.contains(id) && running.contains(id)) {
             let text = "it runs with the log of another quorum; stop it first";
@@ -178,4 +143,30 @@ impl<E: Env> MigrationChecks<E> {
             }
         }
     }
+}
+
+/// The signposts that have answered for a while without fetching.
+pub(super) fn idle_signposts(state: &State, news: &Observed) -> Vec<BrokerId> {
+    let is_idle = |id: &BrokerId| news.unfetched.get(id) >= Some(&SETTLING);
+    news.running
+        .iter()
+        .copied()
+        .filter(|id| state.phase() == Phase::Leading && is_idle(id))
+        .collect()
+}
+
+/// Names each former voter whose proof of the seal needs the operator.
+pub(super) fn overdue_proofs(state: &State, news: &Observed) -> Vec<String> {
+    let is_overdue = |id: &BrokerId| news.unproven.get(id) >= Some(&SETTLING);
+    let text = |id| {
+        let is_held = state.takeover().is_some_and(|it| it.holds_back(id));
+        let effect =
+            if is_held { "gets no further records" } else { "could become a second leader" };
+        format!(
+            "controller {id} has not shown that it has read the seal, so it {effect}; let all old \
+             controllers and the nodes reach each other, or end its process and run \
+             `yakt kafka takeover --stopped {id}`"
+        )
+    };
+    state.unproven_voters().into_iter().filter(is_overdue).map(text).collect()
 }

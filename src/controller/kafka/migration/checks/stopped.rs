@@ -11,8 +11,9 @@ use yakt_cluster::env::{Env, rt};
 use yakt_metadata::{BrokerId, KafkaMode, KafkaVoter, State};
 
 use super::MigrationChecks;
-use super::findings::{ASK_LIMIT, CURRENT, Culprit, Findings};
+use super::findings::{ASK_LIMIT, Culprit, Findings};
 use crate::kafka::items::each;
+use crate::kafka::migration::machine::CURRENT;
 use crate::kafka::number::int;
 
 /// Longest wait for a connection, and the time for which it must then stay open. A proxy closes it

@@ -10,10 +10,11 @@ use yakt_metadata::{BrokerId, BrokerStatus, ElectionRule, KafkaMode, State, name
 
 use super::MigrationChecks;
 use super::findings::Culprit::{Broker, Cluster, Controller, Node};
-use super::findings::{ASK_LIMIT, CURRENT, Findings, is_recent};
+use super::findings::{ASK_LIMIT, Findings, is_recent};
 use super::profile::Profile;
 use crate::kafka::archive::PROFILE_REQUEST;
 use crate::kafka::migration::inquiry::Role;
+use crate::kafka::migration::machine::CURRENT;
 use crate::kafka::number::{checked, int, long};
 use crate::kafka::protocol::quorum::Quorum;
 
@@ -68,10 +69,10 @@ impl<E: Env> MigrationChecks<E> {
     }
 
     fn check_shadow(&self, found: &mut Findings) {
-        let news = self.news.lock();
+        let news = self.gate.observed();
         if let Some(trouble) = &news.trouble {
             found.passing(Cluster, format!("the shadow is stuck: {trouble}"));
-        } else if news.caught_up.is_none_or(|at| rt::now::<E>() - at > CURRENT) {
+        } else if news.behind.is_none_or(|behind| behind > CURRENT) {
             found.passing(Cluster, "the shadow lags; wait until `yakt kafka status` shows no lag");
         }
     }

@@ -11,7 +11,7 @@ use yakt_metadata::{
 
 use super::parse::Parser;
 use super::pending::{Pending, SnapshotReader};
-use super::phase_driver::Packer;
+use super::steps::Packer;
 use crate::kafka::number::long;
 use crate::kafka::options::KafkaOptions;
 use crate::kafka::protocol::batch::{Batch, BatchWriter, EncodedRecord};

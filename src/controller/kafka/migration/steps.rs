@@ -1,4 +1,4 @@
-//! The leader's steps within one turn, and their way into the log.
+//! The way of one turn's steps into the log.
 
 use std::time::Duration;
 
@@ -6,21 +6,11 @@ use yakt_base::codec::encoded_len;
 use yakt_base::machine::COMMAND_BYTES_MAX;
 use yakt_base::probe::buggify;
 use yakt_cluster::env::{Env, rt};
-use yakt_cluster::node::{ProposeError, Term};
-use yakt_metadata::{
-    Command, Inherited, Piece, Position, RejectionCode, State, Switch, TransferPiece,
-};
+use yakt_cluster::node::ProposeError;
+use yakt_metadata::{Command, Inherited, Piece, RejectionCode, Switch, TransferPiece};
 
-use super::calls::KafkaQuorum;
-use super::checks::MigrationChecks;
-use super::gate::ReaderGate;
-use super::news::SharedNews;
-use crate::kafka::local::{LocalController, Trouble};
-use crate::kafka::reach::Reachability;
-use crate::kafka::readers::Readers;
-
-/// Pause after a failure, and between two surveys.
-pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(250);
+use super::machine::{Duty, Halt};
+use crate::service::Node;
 
 /// Longest wait for a step. One may apply millions of partitions.
 const STEP_LIMIT: Duration = Duration::from_mins(5);
@@ -28,46 +18,25 @@ const STEP_LIMIT: Duration = Duration::from_mins(5);
 /// Pause before a step is proposed again, until its turn is dropped.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(20);
 
-/// Pause between two looks at the term, the turn, or the voters.
-pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(25);
-
 /// Largest size of a piece. The rest of a command is for its other fields.
 const PIECE_BYTES_MAX: usize = COMMAND_BYTES_MAX - (1 << 10);
 
-/// The reason why some work has ended.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum Halt {
-    /// Another attempt may succeed.
-    #[error("{0}")]
-    Passing(String),
-    #[error("YAKt cannot hold Kafka's metadata: {0}")]
-    Unfit(String),
+/// Proposes steps in the term and the turn of one duty. The log refuses them after either has
+/// ended.
+pub(super) struct StepWriter<'a, E: Env> {
+    node: &'a Node<E>,
+    duty: Duty,
 }
 
-impl From<String> for Halt {
-    fn from(reason: String) -> Self {
-        Self::Passing(reason)
+impl<'a, E: Env> StepWriter<'a, E> {
+    pub(super) const fn new(node: &'a Node<E>, duty: Duty) -> Self {
+        Self { node, duty }
     }
-}
 
-/// This node as the leader of one Raft term, in one turn. It is dropped when either ends.
-pub(super) struct PhaseDriver<'a, E: Env> {
-    pub(super) local: &'a LocalController<E>,
-    pub(super) quorum: &'a KafkaQuorum<E>,
-    pub(super) news: &'a SharedNews<E>,
-    pub(super) gate: &'a ReaderGate<E>,
-    pub(super) checks: &'a MigrationChecks<E>,
-    pub(super) readers: &'a Readers<E>,
-    pub(super) reach: &'a Reachability<E>,
-    pub(super) term: Term,
-    pub(super) number: u64,
-}
-
-impl<E: Env> PhaseDriver<'_, E> {
     pub(super) async fn take(&self, step: Switch) -> Result<(), Halt> {
-        let change = Command::Switch { turn: self.number, step }.into();
+        let change = Command::Switch { turn: self.duty.turn, step }.into();
         let proposed = loop {
-            match self.local.node().propose_in(self.term, &change, STEP_LIMIT).await {
+            match self.node.propose_in(self.duty.term, &change, STEP_LIMIT).await {
                 // The step was not taken. A late answer of a follower must not undo a won election.
                 Err(ProposeError::NoLeader | ProposeError::Overloaded) => {
                     rt::sleep::<E>(REFUSAL_PAUSE).await;
@@ -99,46 +68,6 @@ impl<E: Env> PhaseDriver<'_, E> {
     ) -> Result<(), Halt> {
         self.send(&mut packer).await?;
         self.take(step(packer.close())).await
-    }
-
-    /// The end of the log, with a sealed tail.
-    pub(super) fn position(&self) -> Position {
-        self.look(State::sealed_position)
-    }
-
-    /// Reads the applied state. The default stands in while the node has none.
-    pub(super) fn look<T: Default>(&self, see: impl FnOnce(&State) -> T) -> T {
-        self.local.node().image().map(|it| see(&it.state)).unwrap_or_default()
-    }
-
-    /// Returns whether `condition` has become true within `limit`.
-    pub(super) async fn wait_until(
-        &self,
-        limit: Duration,
-        condition: impl Fn() -> bool + Send + Sync,
-    ) -> bool {
-        let waiting = async {
-            while !condition() {
-                rt::sleep::<E>(LOOK_INTERVAL).await;
-            }
-        };
-        rt::timeout::<E, _>(limit, waiting).await.is_some()
-    }
-
-    /// Enters an epoch that this node leads, and in which no voter was probed.
-    pub(super) async fn raise_epoch(&self) -> Result<i32, Halt> {
-        let epoch = || self.local.leadership().filter(|now| now.is_own).map(|now| now.epoch);
-        let lost = || "this node has stopped leading".to_owned();
-        let before = epoch().ok_or_else(lost)?;
-        self.take(Switch::Outbid(before)).await?;
-        Ok(epoch().filter(|after| *after > before).ok_or_else(lost)?)
-    }
-
-    /// Shows why this phase makes no progress.
-    pub(super) fn report(&self, trouble: &impl ToString) {
-        let trouble = trouble.to_string();
-        self.local.warn(Trouble::Migration, format_args!("{trouble}"));
-        self.news.lock().trouble = Some(trouble);
     }
 }
 

@@ -4,28 +4,16 @@
 //! end. One that ignored a seal would stay a voter. So a log is cut only if a seal ends after it.
 
 use std::ops::Range;
-use std::sync::Arc;
 
-use yakt_cluster::env::{Env, rt};
-use yakt_metadata::{Command, Phase, Position, RecordOffset, State, Switch, seal_end};
+use yakt_metadata::{Phase, Position, RecordOffset, State, seal_end};
 
-use super::news::SharedNews;
-use crate::kafka::local::LocalController;
-use crate::kafka::local::leadership::Leadership;
-use crate::kafka::number::{int, long, millis};
+use crate::kafka::number::{long, millis};
 use crate::kafka::protocol::batch::BatchWriter;
 use crate::kafka::protocol::quorum::FetchPartition;
 use crate::kafka::render;
 
-pub(in crate::kafka) use self::limit::high_watermark;
-
-mod limit;
-
 /// A diverged log that is this much longer than ours belongs to another history.
 const OVERHANG_MAX: u64 = 1 << 24;
-
-/// Largest number of no-ops in one command.
-const PAD_MAX: u16 = 10_000;
 
 /// The relation of a reader's log to this one.
 #[derive(Debug, PartialEq, Eq)]
@@ -40,7 +28,7 @@ pub(in crate::kafka) enum Fit {
     Snapshot(RecordOffset),
 }
 
-fn position(asked: &FetchPartition) -> Position {
+pub(super) fn position(asked: &FetchPartition) -> Position {
     Position { epoch: asked.last_epoch, end: asked.offset.max(0).unsigned_abs() }
 }
 
@@ -94,74 +82,19 @@ pub(in crate::kafka) fn tail_of(state: &State, wanted: Range<u64>) -> Option<Vec
     Some(writer.finish())
 }
 
-/// Decides which records a reader may get during a migration, and notes how far it has come.
-#[derive(Clone)]
-pub(in crate::kafka) struct ReaderGate<E: Env> {
-    local: Arc<LocalController<E>>,
-    news: SharedNews<E>,
-}
-
-impl<E: Env> ReaderGate<E> {
-    pub(super) fn new(local: &Arc<LocalController<E>>, news: SharedNews<E>) -> Self {
-        Self { local: Arc::clone(local), news }
-    }
-
-    /// Pads the log, and returns whether it now ends after the reader's. Kafka reads the voters of a
-    /// snapshot only then.
-    pub(in crate::kafka) async fn outgrow(&self, asked: &FetchPartition) -> bool {
-        let shortfall = || {
-            let view = self.local.node().image()?;
-            let own = &view.state.kafka()?.succession;
-            let end = view.state.sealed_position().end;
-            Some((own.turn, position(asked).end.checked_sub(end)? + 1))
-        };
-        while let Some((turn, count)) = shortfall() {
-            let step = Switch::Pad(count.try_into().unwrap_or(PAD_MAX).min(PAD_MAX));
-            if self.local.write(Command::Switch { turn, step }, false).await.is_err() {
-                return false;
-            }
-        }
-        true
-    }
-
-    /// Notes a voter that has the whole log, and returns whether `reader` gets an answer.
-    ///
-    /// A reader that gets answers never looks for another leader. So only those that need records
-    /// get any while Kafka's controllers may elect.
-    pub(in crate::kafka) fn admits(
-        &self,
-        now: &Leadership<E>,
-        reader: i32,
-        asked: &FetchPartition,
-        fit: &Fit,
-    ) -> bool {
-        let state = &now.view.state;
-        let Some(own) = state.kafka().map(|it| &it.succession) else { return true };
-        if let Some(voter) = own.voters.iter().find(|it| int(it.id) == reader) {
-            self.news.lock().fetched.insert(voter.id, rt::now::<E>());
-        }
-        if own.phase == Phase::Leading {
-            return true;
-        }
-        let voter = own.voters.iter().find(|it| {
-            int(it.id) == reader && (it.directory.is_nil() || it.directory == asked.directory)
-        });
-        let end = state.sealed_position();
-        if let Some(voter) = voter.filter(|_| position(asked) == end) {
-            self.news.lock().arrived.insert(voter.id, now.epoch);
-        }
-        let voters_end = if own.tail.is_some() { seal_end(end) } else { end.end };
-        match own.phase {
-            _ if matches!(fit, Fit::Snapshot(_)) && position(asked).end >= voters_end => {
-                let mut news = self.news.lock();
-                news.reach = news.reach.max(position(asked).end);
-                false
-            }
-            // A seal leaves only a process that can probe its readers.
-            Phase::Sealing(claim) => {
-                voter.is_some() && self.news.lock().seals.readings(claim.epoch).is_some()
-            }
-            _ => *fit != Fit::Continues || position(asked).end < end.end,
+/// The high watermark for a reader whose log ends at `end`, and that has this `limit`.
+///
+/// A deaf voter must not get one after its last seal. It could store its wrong voters in a snapshot, which
+/// outlasts a restart. But a starting voter needs one to load its ACLs, and so to answer a probe. A
+/// voter exits if its high watermark falls, and Kafka has committed nothing after the start of the seal.
+pub(in crate::kafka) fn high_watermark(state: &State, end: u64, limit: Option<u64>) -> Option<u64> {
+    match (state.phase(), limit) {
+        (Phase::Sealing(_), _) => None,
+        (_, None) => Some(state.next_offset().get()),
+        (_, Some(_)) => {
+            let kafka = state.kafka().filter(|it| it.succession.takeover.first_seal.is_some())?;
+            let taken_at = kafka.succession.taken_at.filter(|it| seal_end(*it) == end)?;
+            Some(kafka.epochs.end_of(taken_at.epoch - 1, end)?.end)
         }
     }
 }
