@@ -45,6 +45,8 @@ mod news;
 mod outbid;
 mod renewal;
 mod standing;
+#[cfg(test)]
+mod tests;
 
 /// Time between two ticks within a turn.
 pub(super) const TICK: Duration = Duration::from_millis(25);
