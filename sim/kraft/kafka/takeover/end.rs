@@ -106,7 +106,7 @@ impl End {
         let site = Arc::clone(&self.driver.broker_driver.site);
         self.driver.mend_all();
         let mut phase = eventually!(self, "a switch ends", self.operator.outcome().await);
-        if phase == "frozen" {
+        if phase == "frozen" || self.operator.must_take_over_again() {
             self.switch(phase, "leading").await?;
             phase = "leading";
         }

@@ -27,11 +27,19 @@ pub(super) const ATTEMPT_INTERVAL: u64 = 400;
 pub(super) struct Operator {
     client: Client,
     site: Arc<Site>,
+    /// The reason for a fallback in the last status.
+    setback: String,
 }
 
 impl Operator {
     pub(super) fn new(env: SimEnv, site: Arc<Site>) -> Self {
-        Self { client: Client::new(env).noting_changes(site.cluster.exchanges().clone()), site }
+        let client = Client::new(env).noting_changes(site.cluster.exchanges().clone());
+        Self { client, site, setback: String::new() }
+    }
+
+    /// Whether the last status has named the case for which the manual advises another takeover.
+    pub(super) fn must_take_over_again(&self) -> bool {
+        self.setback.contains("may have committed the seal")
     }
 
     /// Sends `request` to any running node, and returns the body of a success.
@@ -66,6 +74,7 @@ impl Operator {
 
     pub(super) async fn status(&mut self) -> Result<(&'static str, Value), String> {
         let status = &self.send(&Request::get("/describe_kafka")).await?["migration"];
+        status["setback"].as_str().unwrap_or_default().clone_into(&mut self.setback);
         if self.site.setup.has_ambushes {
             yakt_base::probe::sometimes!("a takeover falls back", status["setback"].is_string());
         }

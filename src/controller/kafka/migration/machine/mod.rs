@@ -88,7 +88,7 @@ const LAPSE_LIMIT: Duration = Duration::from_secs(1);
 ///    beyond it** (`late`).
 /// 6. **A timer can end a claim, but not the switch** (`renewal`). A seal at a minority can block
 ///    Kafka's own elections. The nodes fall back only after a later leader of Kafka has committed,
-///    and only if Kafka has never committed a seal of this takeover.
+///    and only if no answer has shown a committed seal of this takeover.
 ///
 /// For example, the voters A, B and C fetch a seal that ends at offset 11,500, and C is deaf up to
 /// 21,000. A and B pass their probes, and fetch up to 11,501. C stays at 11,500, so A and B would

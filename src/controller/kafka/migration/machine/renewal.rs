@@ -16,6 +16,11 @@ use crate::kafka::protocol::quorum::Leader;
 /// up to 2 s to miss a leader, and up to 2 s more to stand.
 const ELECTION_PAUSE: Duration = Duration::from_secs(4);
 
+/// A snapshot does not show whether it replaces a seal. Nodes that return after weeks must not take
+/// over unasked, so the operator decides.
+const IN_DOUBT: &str = "Kafka may have committed the seal, and has since deleted that part of its \
+    log; if it fences brokers that run, take over again";
+
 pub(super) struct Renewal {
     claim: Claim,
     direction: Direction,
@@ -86,6 +91,8 @@ impl Renewal {
                 let is_committed = continues && answer.high_watermark > long(seal.end);
                 return Ok(Some(if is_committed || cx.takeover().is_irrevocable {
                     Request::Store(Switch::StandAgain)
+                } else if answer.snapshot.end_offset > long(seal.end) {
+                    Request::Store(Switch::Release { setback: Some(IN_DOUBT.to_owned()) })
                 } else {
                     end_of_takeover(cx)
                 }));

@@ -102,7 +102,11 @@ pub(super) fn answer_text(answer: &Answer) -> String {
             text(result, |(quorum, _)| format!("high watermark {}", quorum.high_watermark))
         }
         Answer::Compared(result) => text(result, |partition| {
-            if partition.diverging.epoch < 0 { "continues" } else { "diverges" }.to_owned()
+            match (partition.snapshot.end_offset, partition.diverging.epoch) {
+                (..0, ..0) => "continues".to_owned(),
+                (..0, _) => "diverges".to_owned(),
+                (end, _) => format!("a snapshot up to {end}"),
+            }
         }),
         Answer::Stray(stray) => names(*stray),
         Answer::Silences(silences) => if silences.is_some() { "done" } else { "none" }.to_owned(),
@@ -287,7 +291,9 @@ impl Server {
     fn compare(&self, seal: Position) -> FetchedPartition {
         let mut answer =
             FetchedPartition { high_watermark: long(self.log.end), ..FetchedPartition::default() };
-        if self.elected_with < seal {
+        if self.is_compacted {
+            answer.snapshot.end_offset = long(self.log.end);
+        } else if self.elected_with < seal {
             answer.diverging.epoch = self.elected_with.epoch;
         }
         answer

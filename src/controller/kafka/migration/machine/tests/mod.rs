@@ -28,6 +28,7 @@
 //! | `candidate C` | lets C stand for election |
 //! | `elect B C`, `commit B` | B leads a new epoch, which C follows; its followers copy its log |
 //! | `write A 5` | the leader A appends five records, and its followers copy its log |
+//! | `compact A` | replaces the log of A by a snapshot |
 //! | `busy` | lets Kafka's leader write five records after each drain |
 //! | `voters A B C D` | lets Kafka's leader write a record with these voters |
 //! | `hang probe C` | holds back the answers to the requests that begin with these words |

@@ -87,6 +87,7 @@ impl Runner {
             ["elect", _, ..] => self.world.elect(&ids().collect::<Vec<_>>()),
             ["commit", leader] => self.world.write(id(leader), 0),
             ["write", leader, count] => self.world.write(id(leader), count.parse().unwrap()),
+            ["compact", server] => self.world.server(id(server)).is_compacted = true,
             ["busy"] => self.world.is_busy = true,
             ["voters", _, ..] => {
                 self.world.next_voters = Some(ids().map(|id| self.world.voter(id)).collect());
