@@ -291,8 +291,8 @@ impl Server {
     fn compare(&self, seal: Position) -> FetchedPartition {
         let mut answer =
             FetchedPartition { high_watermark: long(self.log.end), ..FetchedPartition::default() };
-        if self.is_compacted {
-            answer.snapshot.end_offset = long(self.log.end);
+        if let Some(end) = self.snapshot_end {
+            answer.snapshot.end_offset = long(end);
         } else if self.elected_with < seal {
             answer.diverging.epoch = self.elected_with.epoch;
         }

@@ -78,7 +78,7 @@ impl Runner {
             ["poll", ..] => self.polling = ids().collect(),
             ["heartbeat", ..] => ids().for_each(|sender| self.heartbeat(sender)),
             ["stray", server] => self.world.stray = Some(id(server)),
-            ["stop" | "start" | "format" | "wipe" | "candidate", ..] => {
+            ["stop" | "start" | "format" | "wipe" | "candidate" | "compact", ..] => {
                 ids().for_each(|id| alter(self.world.server(id), int(id), words[0]));
             }
             ["deafen", server, end] => {
@@ -87,7 +87,6 @@ impl Runner {
             ["elect", _, ..] => self.world.elect(&ids().collect::<Vec<_>>()),
             ["commit", leader] => self.world.write(id(leader), 0),
             ["write", leader, count] => self.world.write(id(leader), count.parse().unwrap()),
-            ["compact", server] => self.world.server(id(server)).is_compacted = true,
             ["busy"] => self.world.is_busy = true,
             ["voters", _, ..] => {
                 self.world.next_voters = Some(ids().map(|id| self.world.voter(id)).collect());
@@ -329,6 +328,7 @@ fn alter(server: &mut Server, id: i32, verb: &str) {
             server.is_stopped = false;
             server.deaf_until = 0;
         }
+        "compact" => server.snapshot_end = Some(server.log.end),
         "candidate" => {
             server.leader = Leader { id: -1, epoch: server.leader.epoch + 1 };
             server.vote = (server.leader.epoch, id);

@@ -62,8 +62,8 @@ pub(super) struct Server {
     /// Its log at the time of its election.
     pub(super) elected_with: Position,
     pub(super) has_committed: bool,
-    /// Whether a snapshot has replaced its log.
-    pub(super) is_compacted: bool,
+    /// The end of the snapshot that has replaced its log.
+    pub(super) snapshot_end: Option<u64>,
     pub(super) deaf_until: u64,
     /// The number of its earlier disks.
     pub(super) disk: u64,
