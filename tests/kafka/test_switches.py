@@ -44,7 +44,7 @@ class Switches(FirewallCase):
         self.revive()
         if status:
             self.assertRegex(command.output(), "fell back|Nothing was changed|has not arrived")
-            until("the switch is repeated", lambda: self.command(word)[0] == 0, 180)
+            until("the switch is repeated", lambda: self.command(word, "--yes")[0] == 0, 180)
         self.assertEqual(until("a node answers", self.migration)["phase"], goal)
         self.check_service(goal)
 
