@@ -48,10 +48,6 @@ static _COMPILED: fn(AnyNode<crate::env::TokioEnv>, tokio::net::TcpListener) =
 ///     yakt::server::serve(node, "0.0.0.0:8080", router).await
 /// }
 /// ```
-///
-/// # Errors
-///
-/// See [`RunError`].
 pub async fn serve<E: Env, M: Machine>(
     node: Node<E, M>,
     http_addr: &str,

@@ -97,10 +97,6 @@ impl Cluster {
 
     /// Waits until nodes 1 to `size` all run, agree on one leader and on `size` voters, and are
     /// ready.
-    ///
-    /// # Errors
-    ///
-    /// As [`settle`](Self::settle).
     pub async fn settle_under_load(&self, size: NodeId) -> Result<(), Violation> {
         self.wait_for(self.service.recovery_limit(), || self.in_order(size, false)).await
     }

@@ -106,10 +106,6 @@ impl Client {
     }
 
     /// Sends `request` to `addr` and waits for the answer.
-    ///
-    /// # Errors
-    ///
-    /// See [`NoAnswer`].
     pub async fn send(&mut self, addr: &str, request: &Request) -> Result<Answer, NoAnswer> {
         if self.omits_reads && request.method.is_safe() && request.operation.is_none() {
             return self.send_unnoted(addr, request).await.map(|(_, answer)| answer);

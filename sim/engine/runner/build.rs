@@ -43,10 +43,6 @@ impl Build {
     }
 
     /// `schedule` as JSON, with the build. A replay ignores the build.
-    ///
-    /// # Errors
-    ///
-    /// If serialization fails.
     pub(crate) fn stamp(schedule: &Schedule) -> serde_json::Result<String> {
         #[derive(Serialize)]
         struct Stamped<'a> {

@@ -43,10 +43,6 @@ const fn first_level(record: &LogRecord) -> i16 {
 
 impl Image {
     /// The image that a broker must have at the model's next offset.
-    ///
-    /// # Errors
-    ///
-    /// See [`replay`](Self::replay).
     pub(super) fn of(model: &Model) -> Result<Self, String> {
         // A shadow begins without a level.
         if !model.has_level(1) {

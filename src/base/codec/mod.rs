@@ -200,10 +200,6 @@ impl postcard::ser_flavors::Flavor for Pieces<'_> {
 }
 
 /// Decodes a value that [`encode_versioned`] wrote. Bytes after the value are an error.
-///
-/// # Errors
-///
-/// [`DecodeError::NewerVersion`] or [`DecodeError::Corrupt`].
 pub fn decode_versioned<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     let mut parts = Parts::of(bytes)?;
     let value = parts.take()?;
@@ -230,10 +226,6 @@ impl<'a> Parts<'a> {
     }
 
     /// Checks the format version, and returns the parts that follow it.
-    ///
-    /// # Errors
-    ///
-    /// [`DecodeError::NewerVersion`] or [`DecodeError::Corrupt`].
     pub fn of(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         let (&version, left) =
             bytes.split_first().ok_or_else(|| DecodeError::corrupt("the data is empty"))?;
@@ -274,10 +266,6 @@ impl<'a> Parts<'a> {
 
     /// Decodes the next field, or several fields as a tuple or a struct. The length of a sequence
     /// comes before its elements, as a [`u64`].
-    ///
-    /// # Errors
-    ///
-    /// [`DecodeError::Corrupt`].
     #[inline]
     pub fn take<T: DeserializeOwned>(&mut self) -> Result<T, DecodeError> {
         let mut blocks = stream::Blocks::default();
@@ -319,10 +307,6 @@ impl<'a> Parts<'a> {
 }
 
 /// Decodes the first fields of a versioned value as a `T`. Other fields may follow.
-///
-/// # Errors
-///
-/// See [`DecodeError`].
 pub fn decode_start<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     match bytes.split_first() {
         Some((&FORMAT_VERSION, rest)) => Parts::new(rest).take(),

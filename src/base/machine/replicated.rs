@@ -171,10 +171,6 @@ impl<M: Machine> Replicated<M> {
 
     /// Like [`apply`](Self::apply), but may leave a part of the work for [`resume`](Self::resume).
     /// Do not read the state before the command is finished.
-    ///
-    /// # Errors
-    ///
-    /// See [`apply`](Self::apply).
     #[doc(hidden)]
     pub fn begin(&mut self, proposal: &Proposal) -> Result<Applying<M>, DecodeError> {
         let instruction = Instruction::of(proposal)?;

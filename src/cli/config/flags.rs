@@ -224,10 +224,6 @@ impl NodeFlags {
     }
 
     /// The settings of the node, and the address on which it listens for HTTP.
-    ///
-    /// # Errors
-    ///
-    /// See [`ConfigError`].
     pub fn options(&self) -> Result<(NodeOptions, String), ConfigError> {
         let (id, addr) = self.identity()?;
         let unusable = ConfigError::Unusable;

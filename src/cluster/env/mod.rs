@@ -158,10 +158,6 @@ pub trait Env: Clone + Debug + Send + Sync + 'static {
     /// Like [`open_disk`](Self::open_disk), for a caller that only reads. `None` if the file is
     /// missing. An environment with real files should not create it, and should not need the right to
     /// write.
-    ///
-    /// # Errors
-    ///
-    /// As [`open_disk`](Self::open_disk).
     fn open_existing_disk(&self, dir: &Path, name: &str) -> io::Result<Option<Self::Disk>> {
         self.open_disk(dir, name).map(Some)
     }

@@ -71,10 +71,6 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// node. If an answer is lost, the request is sent again, so the service may receive it twice.
     /// A majority confirms the leadership after the service has answered, so no answer comes from
     /// a leader that was replaced before the call.
-    ///
-    /// # Errors
-    ///
-    /// See [`ReadError`].
     pub async fn ask_leader(&self, request: Bytes, limit: Duration) -> Result<Bytes, ReadError> {
         let _request = self.parts.setup.take_request().ok_or(ReadError::Stopping)?;
         let started = self.started().ok_or(ReadError::Starting)?;
@@ -92,10 +88,7 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     /// Like [`propose`](Self::propose), but only if this node leads in `term`. Does not retry.
     ///
-    /// # Errors
-    ///
-    /// See [`ProposeError`]. [`ProposeError::NoLeader`] means that this node no longer leads, or
-    /// is stopping.
+    /// [`ProposeError::NoLeader`] means that this node no longer leads, or is stopping.
     pub async fn propose_in(
         &self,
         term: Term,

@@ -230,10 +230,8 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// returns, another node may use the directory, even if requests to the stopped node are still
     /// in progress.
     ///
-    /// # Errors
-    ///
-    /// See [`RunError`]. After an error, all parts of the node have stopped, and its directory is
-    /// as safe as after a crash.
+    /// After an error, all parts of the node have stopped, and its directory is as safe as after a
+    /// crash.
     ///
     /// # Panics
     ///
@@ -360,10 +358,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// the command from taking effect twice. A proposal without a key fails with
     /// [`ProposeError::Unknown`].
     ///
-    /// # Errors
-    ///
-    /// See [`ProposeError`]. If the machine refuses the command, this returns an output that says
-    /// so, not an error.
+    /// If the machine refuses the command, this returns an output that says so, not an error.
     pub async fn propose(
         &self,
         command: &M::Command,
@@ -383,10 +378,6 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// The replicated state, as recent as `consistency` requires.
-    ///
-    /// # Errors
-    ///
-    /// See [`ReadError`].
     pub async fn read(
         &self,
         consistency: Consistency,
@@ -411,10 +402,6 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// Like [`read`](Self::read), for callers that need the cluster time. A linearizable read
     /// returns a state whose last stamp (the cluster time of its last command) is at most
     /// one second old.
-    ///
-    /// # Errors
-    ///
-    /// See [`ReadError`].
     pub async fn read_with_time(
         &self,
         consistency: Consistency,
@@ -431,10 +418,6 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// A stale read uses the last stamp that this node has applied. If `earlier` came from another
     /// node, this node may not have reached that stamp yet. Then the read waits for at most half a
     /// second until this node has caught up.
-    ///
-    /// # Errors
-    ///
-    /// See [`ReadError`].
     #[doc(hidden)]
     pub async fn read_at(
         &self,
@@ -509,9 +492,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// returned [`MemberError::Unknown`], then `UnknownMember` on a retry means that the removal
     /// succeeded.
     ///
-    /// # Errors
-    ///
-    /// See [`MemberError`]. The call ends within [`REQUEST_DEADLINE`], which slow heartbeats
+    /// The call ends within [`REQUEST_DEADLINE`], which slow heartbeats
     /// [stretch](crate::raft::config::RaftOptions::stretch).
     pub async fn remove_member(&self, node: NodeId) -> Result<(), MemberError> {
         let _request = self.parts.setup.take_request().ok_or(MemberError::NoLeader)?;
@@ -521,9 +502,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// Makes the [non-voter](NodeOptions::non_voter) `node` a voter. It must answer the leader, and
     /// must have caught up. Nothing changes if it is a voter already. Works on every node.
     ///
-    /// # Errors
-    ///
-    /// See [`MemberError`]. The call ends within [`REQUEST_DEADLINE`], which slow heartbeats
+    /// The call ends within [`REQUEST_DEADLINE`], which slow heartbeats
     /// [stretch](crate::raft::config::RaftOptions::stretch).
     pub async fn promote_member(&self, node: NodeId) -> Result<(), MemberError> {
         let _request = self.parts.setup.take_request().ok_or(MemberError::NoLeader)?;
@@ -547,9 +526,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// Makes `to` the leader (Raft's dissertation §3.10). Works on every node. Writes pause for a
     /// few milliseconds.
     ///
-    /// # Errors
-    ///
-    /// See [`MemberError`]. The call ends within [`REQUEST_DEADLINE`], which slow heartbeats
+    /// The call ends within [`REQUEST_DEADLINE`], which slow heartbeats
     /// [stretch](crate::raft::config::RaftOptions::stretch).
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), MemberError> {
         let _request = self.parts.setup.take_request().ok_or(MemberError::NoLeader)?;
@@ -560,9 +537,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// version. Works on every node. Every member must answer, and must run the new program.
     /// Afterwards, no node can return to a program that lacks this version.
     ///
-    /// # Errors
-    ///
-    /// See [`UpgradeError`]. The call ends within [`REQUEST_DEADLINE`], which slow heartbeats
+    /// The call ends within [`REQUEST_DEADLINE`], which slow heartbeats
     /// [stretch](crate::raft::config::RaftOptions::stretch).
     pub async fn upgrade(&self) -> Result<Version, UpgradeError> {
         let _request = self.parts.setup.take_request().ok_or(UpgradeError::NoLeader)?;
@@ -577,10 +552,6 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     /// A backup with every change that was acknowledged before the call. Works on every node, and
     /// writes continue meanwhile. [`recovery`](crate::recovery) reads and restores the bytes.
-    ///
-    /// # Errors
-    ///
-    /// See [`BackupError`].
     pub async fn backup(&self) -> Result<bytes::Bytes, BackupError> {
         match self.download_backup(false).await? {
             Download::Whole(bytes) => Ok(bytes),
@@ -598,9 +569,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// [`log_entries_kept`](crate::raft::config::RaftOptions::log_entries_kept) ones. Other nodes
     /// are not affected.
     ///
-    /// # Errors
-    ///
-    /// See [`SnapshotError`]. The call ends within [`REQUEST_DEADLINE`].
+    /// The call ends within [`REQUEST_DEADLINE`].
     pub async fn take_snapshot(&self) -> Result<(), SnapshotError> {
         self.started().ok_or(SnapshotError::Starting)?.backups.take_snapshot().await
     }

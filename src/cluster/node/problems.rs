@@ -95,10 +95,6 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     /// Like [`serves`](Self::serves), with the reason. It names no address, because `/readyz` is
     /// open to every caller.
-    ///
-    /// # Errors
-    ///
-    /// A sentence for operators.
     pub(crate) async fn check_ready(&self, limit: Duration) -> Result<(), String> {
         let (setup, member) = (&self.parts.setup, self.member());
         let commits = match self.started() {

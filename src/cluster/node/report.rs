@@ -170,10 +170,6 @@ async fn stored_data<E: Env>(member: &Member<E>) -> std::io::Result<Option<Store
 #[cfg(feature = "inspect")]
 impl<E: Env, M: Machine> Node<E, M> {
     /// Proposes the bytes of a command as a log has stored them, with their caller and author.
-    ///
-    /// # Errors
-    ///
-    /// See [`ProposeError`](super::ProposeError).
     pub async fn propose_recorded(
         &self,
         command: Bytes,

@@ -120,10 +120,6 @@ fn check_format(change: &TokenChange, active: Version) -> Result<(), TokenError>
 /// The tokens of HTTP clients: see [`NodeOptions::authenticates`](super::NodeOptions::authenticates).
 impl<E: Env, M: Machine> Node<E, M> {
     /// The tokens by name, also those that were revoked lately.
-    ///
-    /// # Errors
-    ///
-    /// See [`ReadError`].
     #[doc(hidden)]
     pub async fn tokens(&self) -> Result<Vec<Token>, ReadError> {
         let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
@@ -134,10 +130,6 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     /// Creates a token, and returns it with its secret. The secret cannot be read again. Works on
     /// every node.
-    ///
-    /// # Errors
-    ///
-    /// See [`TokenError`].
     #[doc(hidden)]
     pub async fn add_token(
         &self,
@@ -188,10 +180,6 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     /// Revokes the token `name`, or confirms that it is revoked. After this returns, the token
     /// changes nothing on any node, and reads nothing that is newer than its revocation.
-    ///
-    /// # Errors
-    ///
-    /// See [`TokenError`].
     #[doc(hidden)]
     pub async fn revoke_token(&self, name: &str) -> Result<Token, TokenError> {
         let deadline = rt::now::<E>() + REQUEST_DEADLINE;

@@ -151,10 +151,6 @@ impl<E: Env> Guard<E> {
     }
 
     /// Waits until everything that Raft has appended is on the disk.
-    ///
-    /// # Errors
-    ///
-    /// The disk's error.
     pub async fn flush_log(&self) -> io::Result<()> {
         self.log.writer().flush().await
     }

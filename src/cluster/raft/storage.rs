@@ -46,10 +46,8 @@ impl<E: Env> Store<E> {
     /// Opens `dir` for `node`, and creates the directory if it does not exist. Each file of the log
     /// grows to about `log_segment_bytes`. `files` tracks every file that is opened.
     ///
-    /// # Errors
-    ///
-    /// See [`OpenError`]. After an error, the directory contains the same data as before. Its bytes
-    /// may differ: redb repairs the database after a crash, and marks the file as checked.
+    /// After an error, the directory contains the same data as before. Its bytes may differ: redb
+    /// repairs the database after a crash, and marks the file as checked.
     pub async fn open(
         env: E,
         dir: &Path,
@@ -108,10 +106,6 @@ impl<E: Env> Store<E> {
 
     /// Assigns a new directory to the node that `identity` describes.
     ///
-    /// # Errors
-    ///
-    /// When the disk fails.
-    ///
     /// # Panics
     ///
     /// When the directory belongs to a node already.
@@ -151,10 +145,6 @@ impl<E: Env> Store<E> {
 }
 
 /// Marks the directory `dir`, so that nodes refuse to start on it.
-///
-/// # Errors
-///
-/// When the disk fails.
 pub(crate) async fn condemn<E: Env>(env: &E, dir: &Path, files: &OpenFiles) -> io::Result<()> {
     let (disks, parent) = (env.clone(), dir.to_owned());
     let open = files.adding(move |name| disks.open_disk(&parent, name));

@@ -25,10 +25,6 @@ pub struct Backup {
 
 impl Backup {
     /// Verifies the bytes of a backup.
-    ///
-    /// # Errors
-    ///
-    /// See [`InvalidBackup`].
     pub fn read(bytes: impl Into<Bytes>) -> Result<Self, InvalidBackup> {
         let (header, state) = backup::decode(&bytes.into())?;
         let (active, time) = summary::start_of(&state)?;
@@ -182,10 +178,6 @@ impl Backup {
 
     /// Like [`restore`](Self::restore), but the machine learns of no loss, and the node needs no
     /// security. So the commands that followed the state still apply to it.
-    ///
-    /// # Errors
-    ///
-    /// When the disk fails.
     pub async fn reenact<E: Env>(
         &self,
         env: &E,

@@ -36,10 +36,6 @@ impl fmt::Debug for Survivor {
 
 impl Survivor {
     /// Verifies the directory `dir`, and reads it into memory. Changes no byte of it.
-    ///
-    /// # Errors
-    ///
-    /// See [`RecoveryError`].
     pub async fn read<E: Env>(env: &E, dir: &Path) -> Result<Self, RecoveryError> {
         let (directory, dir) = (Directory::new(env, dir), dir.to_owned());
         blocking(env, move || {
@@ -136,10 +132,6 @@ impl Survivor {
 
     /// Lets the next program start, even if it replays the log to
     /// [other results](Incompatible::OtherResult).
-    ///
-    /// # Errors
-    ///
-    /// See [`RecoveryError`].
     pub async fn accept_results<E: Env>(self, env: &E) -> Result<(), RecoveryError> {
         let directory = Directory::new(env, &self.dir);
         blocking(env, move || {
@@ -162,10 +154,6 @@ impl Survivor {
     /// only other nodes had are lost. After an interruption, read and recover the directory again.
     ///
     /// Do this only if a majority is lost for good. Otherwise two clusters accept writes.
-    ///
-    /// # Errors
-    ///
-    /// See [`RecoveryError`].
     pub async fn recover<E: Env>(self, env: &E) -> Result<(), RecoveryError> {
         let safeguards =
             Safeguards { suspends_tokens: self.suspends_tokens, ..self.contents.safeguards };

@@ -36,10 +36,6 @@ pub enum TrialError {
 impl Survivor {
     /// Replays the log with `M`, as the start of a node would. Then reads the state back, before
     /// and after an upgrade to the newest version. Changes nothing.
-    ///
-    /// # Errors
-    ///
-    /// See [`TrialError`].
     pub fn try_program<M: Machine>(&self) -> Result<Trial, TrialError> {
         let mut stored = self.contents.results.clone();
         let mut state = self.replay::<M>(u64::MAX, &mut stored)?;

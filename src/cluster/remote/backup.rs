@@ -17,10 +17,6 @@ const SILENCE_LIMIT: Duration = Duration::from_mins(1);
 impl<A, E: Env> Remote<A, E> {
     /// Downloads a [backup](crate::recovery::Backup) from one node, without retries. `progress` receives
     /// the number of bytes so far, and the total.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn backup(
         &self,
         mut progress: impl FnMut(u64, Option<u64>) + Send,

@@ -31,20 +31,12 @@ pub(super) enum Kind {
 
 impl<A, E: Env> Remote<A, E> {
     /// Sends a GET request to a route of the service, and reads the answer as a `T`.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
         self.ask(Request::get(path), Bytes::new()).await
     }
 
     /// Posts `body` to a route of the service, and reads the answer as a `T`. The request is retried, so
     /// the route must use its [idempotency key](crate::http::idempotency).
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn change<T: DeserializeOwned>(
         &self,
         path: &str,

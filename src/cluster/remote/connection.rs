@@ -121,9 +121,7 @@ impl<E: Env> Connection<E> {
     ///
     /// If the connection is closed, this opens a new one.
     ///
-    /// # Errors
-    ///
-    /// See [`SendError`]. Every HTTP response is returned as `Ok`, regardless of its status.
+    /// Every HTTP response is returned as `Ok`, regardless of its status.
     pub async fn send(&mut self, request: Request<Bytes>) -> Result<Response<Bytes>, SendError> {
         let (mut open, left) = self.take_open().await?;
         let exchange = async {

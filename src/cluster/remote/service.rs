@@ -54,10 +54,6 @@ impl<A: App, E: Env> Remote<A, E> {
     }
 
     /// The answer to `query`, from a state with every command that was acknowledged before the call.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn query(&self, query: &A::Query) -> Result<A::Answer, ClientError> {
         let option = if self.options.reads_stale { "?consistency=stale" } else { "" };
         let request = build(post(&format!("{QUERY}{option}")), query_json::<A>(query)?)?;

@@ -279,10 +279,6 @@ impl Transport {
 
     /// Connects to `addr`, a `HOST:PORT`, with the certificates that are in the files now. The
     /// caller needs its own deadline.
-    ///
-    /// # Errors
-    ///
-    /// See [`open`](Self::open).
     #[expect(clippy::manual_async_fn, reason = "callers cannot prove `Send` for every `Env`")]
     #[doc(hidden)]
     pub fn dial<E: Env>(

@@ -102,10 +102,6 @@ impl BrokerSession {
     /// [`report_applied`](Self::report_applied). Pass `None` if the broker does not follow the
     /// metadata. Such a broker becomes active immediately.
     ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
-    ///
     /// # Panics
     ///
     /// When the request has no session timeout.

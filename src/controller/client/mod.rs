@@ -116,10 +116,6 @@ impl<E: Env> Client<E> {
     }
 
     /// Sends a change with a new idempotency key, and reads the answer as a `T`.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
     pub async fn change<T: DeserializeOwned>(
         &self,
         path: &str,

@@ -95,9 +95,7 @@ pub use self::security::{
 /// Runs `node` with its HTTP API and its listener for Kafka's brokers, until the node stops. A
 /// cluster that has never had a broker or a topic turns Kafka mode on.
 ///
-/// # Errors
-///
-/// See [`RunError`]. The cluster refuses a node whose cluster id or Kafka id does not fit.
+/// The cluster refuses a node whose cluster id or Kafka id does not fit.
 pub async fn run<E: Env>(
     node: Node<E>,
     http: E::Listener,

@@ -108,10 +108,6 @@ pub enum HeartbeatError {
 }
 
 /// Sends a heartbeat to the leader. Works on every node.
-///
-/// # Errors
-///
-/// See [`HeartbeatError`].
 pub(crate) async fn heartbeat<E: Env>(
     node: &Node<E, State>,
     heartbeat: HeartbeatRequest,
@@ -154,10 +150,6 @@ async fn beat<E: Env>(
 
 /// The broker epoch of the live incarnation of `broker`, if its session is over. A new incarnation
 /// may then replace it: see [`Session::replaces`](yakt_metadata::Session::replaces).
-///
-/// # Errors
-///
-/// See [`ReadError`].
 pub(crate) async fn expired_session<E: Env>(
     node: &Node<E, State>,
     broker: BrokerId,
@@ -172,10 +164,6 @@ pub(crate) async fn expired_session<E: Env>(
 /// The time since the last heartbeat of each live broker with a session. A new leader counts from
 /// when it first saw the broker, and adds the silence that earlier leaders have noted.
 /// A fenced broker is omitted unless it has sent a heartbeat to this leader.
-///
-/// # Errors
-///
-/// See [`ReadError`].
 pub(crate) async fn silences<E: Env>(
     node: &Node<E, State>,
     limit: Duration,

@@ -37,10 +37,6 @@ pub(crate) struct BrokerLoad {
 
 impl<E: Env> Service<E> {
     /// Registers a broker. With a session, it replaces an earlier incarnation whose session is over.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn register_broker(
         &self,
         request: RegisterBrokerRequest,
@@ -73,10 +69,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Changes a broker, and raises its epoch.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn update_broker(
         &self,
         request: UpdateBrokerRequest,
@@ -98,10 +90,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Closes a broker for good.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn unregister_broker(
         &self,
         broker: BrokerRef,
@@ -113,10 +101,6 @@ impl<E: Env> Service<E> {
 
     /// Renews a broker's session. With `validate_only`, it only reports the session's state. A
     /// heartbeat needs no idempotency key.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn heartbeat(
         &self,
         request: HeartbeatRequest,
@@ -138,10 +122,6 @@ impl<E: Env> Service<E> {
 
     /// The cluster time, and the work of each broker that is not closed. A stale answer has no
     /// silences if no leader can be reached.
-    ///
-    /// # Errors
-    ///
-    /// See [`ReadError`].
     pub(crate) async fn describe_brokers(
         &self,
         consistency: Consistency,

@@ -117,10 +117,6 @@ impl<E: Env> Feed<E> {
     }
 
     /// Waits at most `limit` for news. `None` if there are none.
-    ///
-    /// # Errors
-    ///
-    /// See [`FeedEnd`].
     pub(crate) async fn next(&mut self, limit: Duration) -> Result<Option<News<E>>, FeedEnd> {
         let offset = match self.place {
             Place::At(offset) => offset,

@@ -139,19 +139,11 @@ impl<E: Env> Service<E> {
     }
 
     /// The metadata. [`State`] has the lookups and lists.
-    ///
-    /// # Errors
-    ///
-    /// See [`ReadError`].
     pub(crate) async fn read(&self, consistency: Consistency) -> Result<View<E>, ReadError> {
         self.node().read(consistency, REQUEST_DEADLINE).await
     }
 
     /// Like [`read`](Self::read), for answers that report the cluster time.
-    ///
-    /// # Errors
-    ///
-    /// See [`ReadError`].
     pub(crate) async fn read_with_time(
         &self,
         consistency: Consistency,

@@ -52,10 +52,6 @@ pub(crate) struct PartitionPage {
 
 impl<E: Env> Service<E> {
     /// Creates one partition on the brokers that the request names.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn create_partition(
         &self,
         request: CreatePartitionRequest,
@@ -74,10 +70,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Changes the ISR of a partition, for its leader.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn alter_partition(
         &self,
         request: AlterPartitionRequest,
@@ -98,10 +90,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Elects leaders of partitions. Returns the first partition that changed.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn elect_leaders(
         &self,
         request: ElectLeadersRequest,
@@ -132,10 +120,6 @@ impl<E: Env> Service<E> {
 
     /// Begins to move a partition, or cancels its move. A move that `is_forced` is neither checked nor
     /// watched.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn reassign_partition(
         &self,
         change: ReassignPartition,

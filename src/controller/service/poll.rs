@@ -61,9 +61,7 @@ pub(crate) enum Polled {
 impl<E: Env> Service<E> {
     /// Answers a poller. The last stamp of the view is the poller's next offset.
     ///
-    /// # Errors
-    ///
-    /// See [`ReadError`]. A linearizable poll also fails if the node loses contact while it waits.
+    /// A linearizable poll also fails if the node loses contact while it waits.
     pub(crate) async fn poll(&self, poll: Poll) -> Result<(View<E>, Polled), ReadError> {
         let Poll { previous, history, audience, consistency, diff: wait } = poll;
         let agree = |one, other| snapshot_kind(one, previous) == snapshot_kind(other, previous);

@@ -25,10 +25,6 @@ pub(crate) fn scram_users(state: &State) -> Vec<ScramUser> {
 
 impl<E: Env> Service<E> {
     /// Sets or deletes the password of a SCRAM user.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn alter_scram_user(
         &self,
         request: AlterScramUserRequest,

@@ -50,10 +50,6 @@ fn change((index, config): (usize, ConfigAlteration)) -> Result<ConfigChange, Se
 
 impl<E: Env> Service<E> {
     /// Changes configs of a topic or broker: all of them, or none. Returns the first config.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn alter_configs(
         &self,
         request: AlterConfigsRequest,
@@ -66,10 +62,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Changes the limits for changes of topics.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn alter_guard_rails(
         &self,
         change: GuardRailsChange,
@@ -84,10 +76,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Sets the level of a feature.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn update_feature(
         &self,
         request: UpdateFeatureRequest,
@@ -103,10 +91,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Gives a broker one producer id.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn register_producer(
         &self,
         request: RegisterProducerRequest,
@@ -118,10 +102,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Gives a broker a block of producer ids.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn allocate_producer_ids(
         &self,
         request: AllocateProducerIdsRequest,

@@ -36,10 +36,6 @@ impl<E: Env> Service<E> {
     ///
     /// A yes waits for a new heartbeat of every other active broker, for at most 10 s. Otherwise it could
     /// rely on a broker that has just died. The answer reserves nothing.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn can_stop(
         &self,
         question: &StopQuestion,

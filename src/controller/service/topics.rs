@@ -52,10 +52,6 @@ fn seed<E: Env>() -> u64 {
 
 impl<E: Env> Service<E> {
     /// Creates a topic, with or without partitions.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn create_topic(
         &self,
         request: CreateTopicRequest,
@@ -88,10 +84,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Adds partitions to a topic. Returns the first new one.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn create_partitions(
         &self,
         request: CreatePartitionsRequest,
@@ -111,10 +103,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Deletes the topic with this UUID or name, with its partitions and configs.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn delete_topic(
         &self,
         topic: &str,

@@ -67,10 +67,6 @@ impl ConfigType {
 
     /// Checks a value against the type alone, as version 1 of the machine does. Later versions
     /// accept more spellings, and have further rules for some configs.
-    ///
-    /// # Errors
-    ///
-    /// A description of the allowed values.
     pub fn check(self, value: &str) -> Result<(), String> {
         let (is_legal, allowed) = match self {
             Self::Boolean => (matches!(value, "true" | "false"), "true or false".to_owned()),

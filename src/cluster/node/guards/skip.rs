@@ -21,10 +21,6 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// Prefer a corrected program. An earlier program may have acknowledged the entry without
     /// leaving a stored result.
-    ///
-    /// # Errors
-    ///
-    /// See [`SkipError`].
     #[doc(hidden)]
     pub async fn skip_entry(&self, index: u64) -> Result<(), SkipError> {
         let _request = self.parts.setup.take_request().ok_or(SkipError::NoLeader)?;

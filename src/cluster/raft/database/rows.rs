@@ -137,10 +137,6 @@ impl Rows<'_> {
     }
 
     /// Writes a row. On return, the rows before it are durable.
-    ///
-    /// # Errors
-    ///
-    /// When the disk fails.
     pub fn push(&mut self, row: &[u8]) -> io::Result<()> {
         let mut transaction = self.take_transaction()?;
         if self.next > self.first {
@@ -157,10 +153,6 @@ impl Rows<'_> {
     }
 
     /// Writes `bytes` in rows.
-    ///
-    /// # Errors
-    ///
-    /// When the disk fails.
     pub fn push_all(&mut self, bytes: &[u8]) -> io::Result<()> {
         bytes.chunks(self.row_bytes).try_for_each(|row| self.push(row))
     }

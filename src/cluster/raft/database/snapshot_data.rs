@@ -90,10 +90,6 @@ impl<E: Env> SnapshotData<E> {
 
     /// Takes the next bytes, at most `bytes_max`. Returns an empty buffer at the end. The last row
     /// is returned only if the checksum of all rows is correct.
-    ///
-    /// # Errors
-    ///
-    /// When the disk fails or the snapshot is damaged.
     pub async fn take(&mut self, bytes_max: usize) -> io::Result<Bytes> {
         if self.buffered.is_empty()
             && let Some(rest) = &mut self.rest
@@ -113,10 +109,6 @@ impl<E: Env> SnapshotData<E> {
     }
 
     /// Takes all remaining bytes.
-    ///
-    /// # Errors
-    ///
-    /// When the disk fails or the snapshot is damaged.
     pub async fn whole(mut self) -> io::Result<Bytes> {
         if self.rest.is_none() {
             return Ok(self.buffered);

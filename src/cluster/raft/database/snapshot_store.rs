@@ -127,10 +127,6 @@ impl<E: Env> SnapshotStore<E> {
     /// A leader fetches the snapshot on every attempt to send it to a follower, and each fetch
     /// blocks the leader's other work. A check at each attempt would slow down all writes while a
     /// follower is unreachable.
-    ///
-    /// # Errors
-    ///
-    /// See [`load`](Self::load).
     pub async fn latest(&self) -> io::Result<Option<(SnapshotMeta, SnapshotData<E>)>> {
         if self.is_sound.load(Ordering::Relaxed) {
             return self.find().await;
@@ -141,19 +137,11 @@ impl<E: Env> SnapshotStore<E> {
     }
 
     /// Checks the whole snapshot. Returns its description and its bytes.
-    ///
-    /// # Errors
-    ///
-    /// When the disk fails or the snapshot is damaged.
     pub async fn load(&self) -> io::Result<Option<(SnapshotMeta, SnapshotData<E>)>> {
         self.find_by(load_snapshot).await
     }
 
     /// Like [`load`](Self::load), without the check.
-    ///
-    /// # Errors
-    ///
-    /// See [`load`](Self::load).
     pub async fn find(&self) -> io::Result<Option<(SnapshotMeta, SnapshotData<E>)>> {
         self.find_by(find_snapshot).await
     }

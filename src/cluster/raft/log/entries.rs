@@ -54,10 +54,6 @@ impl Entries {
     }
 
     /// The id of the entry at `index`, if there is such an entry.
-    ///
-    /// # Errors
-    ///
-    /// When an entry in memory cannot be decoded.
     pub(super) fn id_at(&self, index: u64) -> io::Result<Option<EntryId>> {
         let Some(position) =
             self.positions(&(index..=index)).next().filter(|_| index >= self.first)
@@ -89,10 +85,6 @@ impl Entries {
     }
 
     /// The entries in `range`, up to `bytes_max` encoded bytes, but at least one.
-    ///
-    /// # Errors
-    ///
-    /// When an entry in memory cannot be decoded.
     pub(super) fn read(
         &self,
         range: &impl RangeBounds<u64>,
@@ -126,10 +118,6 @@ impl Entries {
     }
 
     /// Removes the entries from `index` on.
-    ///
-    /// # Errors
-    ///
-    /// When an entry in memory cannot be decoded.
     pub(super) fn truncate_from(&mut self, index: u64) -> io::Result<()> {
         let kept = self.positions(&(..index)).len();
         for bytes in self.encoded.drain(kept..).rev() {

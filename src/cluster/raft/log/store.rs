@@ -129,10 +129,6 @@ impl<E: Env> LogStore<E> {
 
     /// The id of the entry at `index`, if the log contains this entry or if it is the last purged
     /// one.
-    ///
-    /// # Errors
-    ///
-    /// When an entry in memory cannot be decoded.
     pub fn id_at(&self, index: u64) -> io::Result<Option<EntryId>> {
         let cached = self.cached();
         match cached.purged {
@@ -157,10 +153,6 @@ impl<E: Env> LogStore<E> {
     }
 
     /// Whether the log contains the entry `id`, or has purged it.
-    ///
-    /// # Errors
-    ///
-    /// When an entry in memory cannot be decoded.
     pub fn holds(&self, id: EntryId) -> io::Result<bool> {
         let cached = self.cached();
         let is_purged = cached.purged.is_some_and(|purged| id.index < purged.index || id == purged);

@@ -243,10 +243,6 @@ impl<E: Env> Writer<E> {
     }
 
     /// Waits until all earlier writes are durable.
-    ///
-    /// # Errors
-    ///
-    /// The disk's error.
     pub async fn flush(&self) -> io::Result<()> {
         self.write(LogChange::Nothing).await
     }
@@ -254,10 +250,6 @@ impl<E: Env> Writer<E> {
     /// Closes the files after all earlier writes and the commit point are durable. Every later
     /// write fails. The returned future completes when the files are closed. They are closed even
     /// if the future is dropped.
-    ///
-    /// # Errors
-    ///
-    /// The disk's error.
     pub fn close(&self) -> impl Future<Output = io::Result<()>> + use<E> {
         self.write(LogChange::Close)
     }

@@ -110,10 +110,6 @@ impl<E: Env> Channel<E> {
     }
 
     /// Calls the peer, and waits at most `limit` for the connection and the answer.
-    ///
-    /// # Errors
-    ///
-    /// See [`CallError`].
     pub async fn call(
         &self,
         request: Request<E>,

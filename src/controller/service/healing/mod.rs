@@ -108,10 +108,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Turns healing on or off, changes its settings, or marks brokers as in maintenance.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn alter_healing(
         &self,
         request: AlterHealingRequest,

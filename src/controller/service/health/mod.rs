@@ -25,10 +25,6 @@ impl<E: Env> Service<E> {
     /// The numbers of brokers and partitions that need attention. Costs O(brokers), and in Kafka
     /// mode also O(configs + ACLs). It waits at most a second for the brokers' disks, and for a look
     /// at all partitions.
-    ///
-    /// # Errors
-    ///
-    /// See [`ReadError`].
     pub(crate) async fn health(&self, consistency: Consistency) -> Result<Health, ReadError> {
         let deadline = Deadline::from_now();
         let state = &self.read_with_time(consistency).await?.state;

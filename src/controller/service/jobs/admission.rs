@@ -109,10 +109,6 @@ fn enqueue(under_way: &Mutex<Vec<Weak<[Command]>>>, request: &Arc<[Command]>) ->
 
 impl<E: Env> Service<E> {
     /// Checks the reassignments of one request, in their order.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn admit_moves(&self, all: Vec<Command>) -> Result<Admission, ServiceError> {
         self.admit_moves_by(&Deadline::from_now(), all, false).await
     }

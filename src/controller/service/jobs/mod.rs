@@ -116,10 +116,6 @@ impl<E: Env> Service<E> {
     }
 
     /// The cordons, and all jobs or only the job `id`.
-    ///
-    /// # Errors
-    ///
-    /// See [`ReadError`].
     pub(crate) async fn jobs(
         &self,
         id: Option<u64>,
@@ -143,10 +139,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Starts a job, or resumes the unfinished one with the same goal.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn start_job(
         &self,
         request: StartJobRequest,
@@ -171,10 +163,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Pauses, resumes or cancels a job, or changes its pace.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn alter_job(
         &self,
         request: AlterJobRequest,
@@ -190,10 +178,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Keeps new replicas away from brokers, or allows them again.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn cordon_brokers(
         &self,
         request: CordonBrokersRequest,

@@ -109,10 +109,6 @@ impl<E: Env> Service<E> {
     }
 
     /// Begins a handback to `controllers`. Without any, all that observe YAKt become voters.
-    ///
-    /// # Errors
-    ///
-    /// See [`take_over_kafka`](Self::take_over_kafka).
     pub(crate) async fn hand_back_kafka(
         &self,
         controllers: Vec<BrokerId>,
@@ -123,19 +119,11 @@ impl<E: Env> Service<E> {
     }
 
     /// Lifts the freeze, unless the export is seen in use.
-    ///
-    /// # Errors
-    ///
-    /// See [`take_over_kafka`](Self::take_over_kafka).
     pub(crate) async fn thaw_kafka(&self, options: WriteOptions) -> Outcome {
         self.grant(MigrationRequest::Thaw, options).await
     }
 
     /// Stops telling `controllers` who leads, and drops their registrations.
-    ///
-    /// # Errors
-    ///
-    /// See [`take_over_kafka`](Self::take_over_kafka).
     pub(crate) async fn retire_signposts(
         &self,
         controllers: Vec<BrokerId>,

@@ -137,10 +137,6 @@ impl<E: Env> Service<E> {
 
     /// Plans the moves that empty the brokers `drain`. Without any, it evens out the active
     /// brokers. Changes nothing.
-    ///
-    /// # Errors
-    ///
-    /// See [`ServiceError`].
     pub(crate) async fn plan_moves(
         &self,
         drain: &[BrokerId],

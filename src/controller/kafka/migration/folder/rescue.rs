@@ -42,10 +42,6 @@ impl<'a> Rescue<'a> {
 
     /// Like [`of`](Self::of), after an import that has lacked the newest copy. Continues from that
     /// copy, with the topics and replicas of the import's own history.
-    ///
-    /// # Errors
-    ///
-    /// See [`of`](Self::of).
     pub fn again(sources: &'a [Source], now: Timestamp) -> Result<Self, (usize, String)> {
         Self::choose(sources, now, true)
     }
