@@ -30,7 +30,6 @@ mod incident;
 mod jobs;
 mod kafka;
 mod keyed;
-mod oracle;
 mod reports;
 mod retries;
 mod safety;

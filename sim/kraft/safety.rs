@@ -1,5 +1,5 @@
 //! Requests about guard rails, the minimum ISR and stops of brokers. The scenarios `retries` and `kafka`
-//! send them, and the [oracle](super::oracle) judges the answers.
+//! send them, and the [oracle](super::check::oracle) judges the answers.
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;

@@ -158,11 +158,9 @@ impl Service for MetadataService {
             judge.start_over(state.summary().last.index, true);
         }
         if self.has(Actor::Fleet) {
-            judge.of_brokers =
-                parking_lot::Mutex::new(Some(Box::new(fleet::judge::FleetJudge::default())));
+            judge.of_brokers = Some(Box::new(fleet::judge::FleetJudge::default()));
         } else if self.has(Actor::Brokers) {
-            judge.of_brokers =
-                parking_lot::Mutex::new(Some(Box::new(kafka::site::Judges::new(self.actors))));
+            judge.of_brokers = Some(Box::new(kafka::check::Judges::new(self.actors)));
         }
         Box::new(judge)
     }
@@ -360,7 +358,7 @@ impl Clients for MetadataService {
             Actor::Jobs if !self.has(Actor::Upgrader) && !self.has(Actor::Healer) => {
                 jobs::points_due(seeds)
             }
-            Actor::Tools => kafka::judge::points_due(seeds),
+            Actor::Tools => kafka::check::protocol::points_due(seeds),
             _ => Vec::new(),
         });
         due.collect()

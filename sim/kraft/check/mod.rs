@@ -1,7 +1,9 @@
-//! The checkers that know the metadata and its HTTP API.
+//! The checkers that know the metadata and its HTTP API. Those for Kafka's brokers and its protocol
+//! are in [`kafka::check`](crate::kafka::check).
 //!
 //! | module | rule |
 //! |---|---|
+//! | [`oracle`] | every output, record and answer is that of the model |
 //! | [`changes`] | every node makes the same changes, and diffs show all of them |
 //! | [`failover`] | a partition keeps a leader as long as an active replica is in sync |
 //! | [`clients`] | the answers to clients do not contradict each other |
@@ -15,7 +17,6 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-use parking_lot::Mutex;
 use yakt_base::machine::{Inspect, Timestamp};
 use yakt_cluster::raft::{LogEntry, Reply};
 use yakt_controller::kafka::inspect::{self, Proposed};
@@ -29,9 +30,9 @@ use yakt_sim_engine::record::exemptions::runs;
 
 use self::failover::FailoverCheck;
 use self::metrics::Amounts;
+use self::oracle::Oracle;
 use super::actor::Actor;
 use super::exemptions::OBJECTS;
-use super::oracle::Oracle;
 use super::{Metadata, contract};
 
 pub(crate) mod changes;
@@ -43,6 +44,7 @@ pub(crate) mod keys;
 pub(crate) mod metrics;
 pub(crate) mod mgmt;
 pub(crate) mod objects;
+pub(crate) mod oracle;
 pub(crate) mod placement;
 pub(crate) mod producers;
 pub(crate) mod sessions;
@@ -72,11 +74,8 @@ pub(super) fn with_judge<J: BrokerJudge, T>(
     work: impl FnOnce(&mut J) -> T,
 ) -> T {
     cluster.watch().with_judge(|judge: &mut MetadataJudge| {
-        let own = judge
-            .of_brokers
-            .get_mut()
-            .as_deref_mut()
-            .and_then(|it| (it as &mut dyn Any).downcast_mut());
+        let own =
+            judge.of_brokers.as_deref_mut().and_then(|it| (it as &mut dyn Any).downcast_mut());
         work(own.expect("the run has these brokers"))
     })
 }
@@ -90,8 +89,7 @@ pub(super) fn with_oracle<T>(cluster: &Cluster, work: impl FnOnce(&mut Oracle) -
 pub(crate) struct MetadataJudge {
     failover: FailoverCheck,
     oracle: Oracle,
-    /// The lock only keeps the auto traits of the released type.
-    pub(super) of_brokers: Mutex<Option<Box<dyn BrokerJudge>>>,
+    pub(super) of_brokers: Option<Box<dyn BrokerJudge>>,
     /// The last entry that any node has applied.
     index: u64,
     /// The numbers of objects at each index.
@@ -143,7 +141,6 @@ impl MetadataJudge {
             self.failover.applied(index, state)?;
         }
         self.of_brokers
-            .get_mut()
             .as_mut()
             .map_or(Ok(()), |it| it.applied(&mut self.oracle, entry, reply, state))
     }
@@ -208,7 +205,7 @@ impl Judge for MetadataJudge {
                 .map_err(|blame| Violation::blaming("model", blame))?;
         }
         let of_brokers =
-            self.of_brokers.lock().as_ref().map(|it| it.finish(&self.oracle, exchanges, facts));
+            self.of_brokers.as_ref().map(|it| it.finish(&self.oracle, exchanges, facts));
         Ok(of_brokers.unwrap_or(Ok(0))? + judged?)
     }
 }

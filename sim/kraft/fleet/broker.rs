@@ -28,8 +28,8 @@ use super::partition::{Leading, Roles};
 use super::polls::{Partitions, Polled};
 use super::tap;
 use super::wire::{self, Answer, Key, Request};
+use crate::check::oracle::Belief;
 use crate::jobs::is_held_back;
-use crate::oracle::Belief;
 
 /// The session timeout of the brokers, in milliseconds.
 pub(super) const SESSION_MILLIS: u32 = 3_000;

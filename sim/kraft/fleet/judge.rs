@@ -19,7 +19,7 @@ use super::tap;
 use super::wire::Key;
 use crate::Metadata;
 use crate::check::BrokerJudge;
-use crate::oracle::Oracle;
+use crate::check::oracle::Oracle;
 
 /// Checks the invariants of every metadata state. The answers to the fleet's clients are checked
 /// separately, at the end of the run.

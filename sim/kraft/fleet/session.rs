@@ -26,7 +26,7 @@ use yakt_sim_engine::world::env::SimEnv;
 use super::plan::{Action, PARTITIONS, Planned, SCRATCH};
 use super::wire::{self, Answer, Key, Request};
 use super::{BROKERS, Fleet, Seen, Topic, broker, calls, disruptions, manners, tap};
-use crate::oracle::Belief;
+use crate::check::oracle::Belief;
 
 /// The number of replicas of each partition.
 const REPLICAS: u32 = 3;

@@ -21,8 +21,8 @@ use yakt_sim_engine::record::exchanges::Exchange;
 use yakt_sim_engine::record::probes;
 use yakt_sim_engine::record::request::{self, Answer, Raw};
 
+use crate::check::oracle::Belief;
 use crate::contract;
-use crate::oracle::Belief;
 
 thread_local! {
     static SERVED: RefCell<Vec<Served>> = const { RefCell::new(Vec::new()) };

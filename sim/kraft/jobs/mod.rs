@@ -19,8 +19,8 @@ use yakt_sim_engine::cluster::service::Pinned;
 use yakt_sim_model::Model;
 use yakt_sim_model::jobs::Promises;
 
+use super::check::oracle::Oracle;
 use super::check::with_oracle;
-use super::oracle::Oracle;
 
 mod end;
 mod operator;

@@ -14,8 +14,8 @@ use yakt_controller::kafka::protocol::{Request, code};
 use yakt_sim_engine::world::env::SimEnv;
 
 use super::disk::{Disk, Process, stated_directory};
+use super::image::key;
 use super::kraft::{Replica, now};
-use super::ledger::key;
 use super::link::Link;
 use super::release::Release;
 use super::site::{CLUSTER_ID, Site, host};

@@ -11,6 +11,15 @@ use yakt_controller::kafka::protocol::security::EntityPart;
 use yakt_metadata::{QuotaEntity, Uuid};
 use yakt_sim_model::Model;
 
+use crate::fleet::wire::Key;
+
+/// The names of the topics with messages begin with this text.
+pub(super) const DATA: &str = "data-";
+
+pub(super) fn key(partition: &PartitionRecord) -> Key {
+    (partition.topic, partition.index.cast_unsigned())
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Image {
     pub(super) features: BTreeMap<String, i16>,

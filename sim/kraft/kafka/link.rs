@@ -13,7 +13,7 @@ use yakt_sim_engine::check::nanos;
 use yakt_sim_engine::record::hosts::node_of;
 use yakt_sim_engine::world::env::SimEnv;
 
-use super::judge::{CLIENT_ID_AT, Caller, Sasl};
+use super::check::protocol::{CLIENT_ID_AT, Caller, Sasl};
 use super::security::{ANONYMOUS, tls};
 use super::site::Site;
 use crate::check::with_oracle;

@@ -14,11 +14,10 @@
 //! | `tools`, `security`, `keyed` | the requests of operators, their credentials, and their rights with the cluster's key |
 //! | `plan`, `stories`, `broker_driver` | the faults of brokers, the topics with messages, and the checks at the end |
 //! | `process`, `broker` | the requests of a broker or controller for the log, and a broker's others |
-//! | `disk`, `messages`, `configs`, `release`, `estate` | its replicas, their messages, and its settings |
+//! | `disk`, `messages`, `effects`, `configs`, `release`, `estate` | its replicas, their messages, and its settings |
 //! | `volumes`, `answers`, `space`, `capacity` | its answers about the sizes and the ends of its logs; disks that can fill up |
-//! | `ledger`, `epochs`, `history` | the promises about messages, about epochs, and of two quorums |
 //! | `hosted`, `site`, `link`, `requests` | a node, the hosts of one run, a connection, and its requests |
-//! | `judge`, `image` | the rule of each request, and the metadata as a broker has it |
+//! | [`check`], `image` | the checkers, and the metadata as a broker has it |
 //! | `kraft`, `takeover` | a model of Kafka's log and controller, and the operator who changes the quorum |
 
 use std::ops::Range;
@@ -46,19 +45,17 @@ mod answers;
 mod broker;
 mod broker_driver;
 mod capacity;
+pub(super) mod check;
 mod configs;
 mod disk;
-mod epochs;
+mod effects;
 mod estate;
-mod history;
 #[cfg(not(test))]
 pub(super) mod hosted;
 mod image;
-pub(super) mod judge;
 #[cfg(not(test))]
 pub(super) mod keyed;
 mod kraft;
-mod ledger;
 mod link;
 mod messages;
 pub(super) mod plan;
@@ -66,7 +63,7 @@ mod process;
 mod release;
 mod requests;
 mod security;
-pub(super) mod site;
+mod site;
 mod space;
 pub(super) mod stories;
 pub(super) mod takeover;

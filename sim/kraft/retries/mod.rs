@@ -1,7 +1,7 @@
 //! The scenario `retries`: clients repeat keyed writes at any node, under all faults.
 //!
 //! All writes concern a few topics and brokers. So the object of a retry has often been changed,
-//! deleted or created again. The [oracle](super::oracle) judges the answers.
+//! deleted or created again. The [oracle](super::check::oracle) judges the answers.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -17,7 +17,7 @@ use yakt_controller::kafka::protocol::quorum::{EpochEnd, FetchPartition, Fetched
 use yakt_sim_model::NO_OP;
 
 use super::disk::{Disk, Replica};
-use super::ledger::key;
+use super::image::key;
 
 #[cfg(test)]
 mod tests;

@@ -19,7 +19,7 @@ use yakt_sim_engine::record::request::Request;
 use yakt_sim_engine::world::env::SimEnv;
 use yakt_sim_model::Model;
 
-use super::super::ledger::{DATA, key};
+use super::super::image::{DATA, key};
 use super::super::requests;
 use super::super::site::BROKERS;
 use super::{BrokerDriver, RETURN_LIMIT};

@@ -1,7 +1,7 @@
 //! One harm in a cluster that healing has brought to rest. Nobody mends it by hand.
 //!
 //! Among faults, these orders of events are rare, and growing files hide the limits of a plan. The
-//! [judge](super::super::site::healing) sees each decision, so most stories only set the scene.
+//! [judge](super::super::check::healing) sees each decision, so most stories only set the scene.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use yakt_sim_engine::world::env::SimEnv;
 use yakt_sim_model::Model;
 
 use super::super::capacity::REPORT_NANOS;
+use super::super::check::healing::DECISION_NANOS;
 use super::super::disk::below;
 use super::super::plan::Fault;
 use super::super::site::BROKERS;
-use super::super::site::healing::DECISION_NANOS;
 use super::super::space::{ROOMY_PERCENT, UNIT};
 use super::BrokerDriver;
 use super::healing::{HEALING_LIMIT, REST, any_broker, is_idle};

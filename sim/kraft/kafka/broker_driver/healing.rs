@@ -17,9 +17,9 @@ use yakt_sim_engine::world::runtime::spawn;
 use yakt_sim_model::{Model, Partition};
 
 use super::super::capacity::{Space, Usage};
+use super::super::check::healing::{is_crowded, rack};
 use super::super::disk::below;
 use super::super::plan::HEAVY_TOPICS;
-use super::super::site::healing::{is_crowded, rack};
 use super::super::site::{BROKERS, pause};
 use super::super::space::{FULL_PERCENT, UNIT};
 use super::{BrokerDriver, name};

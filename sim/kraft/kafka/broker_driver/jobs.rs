@@ -14,7 +14,7 @@ use yakt_sim_engine::world::env::SimEnv;
 
 use super::super::capacity::Space;
 use super::super::disk::below;
-use super::super::ledger::DATA;
+use super::super::image::DATA;
 use super::super::plan::Fault;
 use super::super::requests;
 use super::super::site::BROKERS;

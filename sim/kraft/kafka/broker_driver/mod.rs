@@ -15,7 +15,7 @@ use yakt_sim_engine::world::env::SimEnv;
 use yakt_sim_engine::world::runtime::spawn;
 
 use super::configs::Values;
-use super::ledger::{DATA, key};
+use super::image::{DATA, key};
 use super::plan::{Action, Fault};
 use super::requests;
 use super::site::{BROKERS, Site, pause};

@@ -16,10 +16,10 @@ use yakt_sim_engine::record::request::Request;
 use yakt_sim_engine::record::{Violation, hosts};
 use yakt_sim_engine::world::env::SimEnv;
 
+use super::super::check::healing::{is_crowded, is_open};
 use super::super::disk::below;
-use super::super::ledger::DATA;
+use super::super::image::DATA;
 use super::super::site::BROKERS;
-use super::super::site::healing::{is_crowded, is_open};
 use super::super::volumes::{MESSAGE_BYTES, VOLUME_BYTES};
 use super::super::{process, requests};
 use super::{BrokerDriver, RETURN_LIMIT};

@@ -7,9 +7,9 @@ use yakt_cluster::env::rt;
 use yakt_sim_engine::record::Violation;
 use yakt_sim_engine::world::env::SimEnv;
 
+use super::super::check::epochs::Epochs;
 use super::super::configs::RETENTION;
-use super::super::epochs::Epochs;
-use super::super::ledger::DATA;
+use super::super::image::DATA;
 use super::super::process;
 use super::super::site::BROKERS;
 use super::{BrokerDriver, RETURN_LIMIT};

@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 use yakt_cluster::env::rt;
 use yakt_sim_engine::world::env::SimEnv;
 
-use super::super::history::History;
+use super::super::check::history::History;
 use super::super::kraft::{Replica, Role, host, is_node};
 use super::{BROKERS, Site};
 

@@ -2,7 +2,7 @@
 
 use super::super::capacity::Usage;
 use super::super::disk::below;
-use super::super::ledger::key;
+use super::super::image::key;
 use super::super::space::{GROWN_PERCENT, UNIT, committed, size};
 use super::Site;
 use crate::fleet::wire::Key;

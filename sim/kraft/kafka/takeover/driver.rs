@@ -10,8 +10,8 @@ use yakt_sim_engine::world::env::SimEnv;
 use yakt_sim_engine::world::runtime::spawn;
 
 use super::super::broker_driver::BrokerDriver;
+use super::super::image::DATA;
 use super::super::kraft::{Replica, Role, host};
-use super::super::ledger::DATA;
 use super::super::plan::Fault;
 use super::super::requests;
 use super::super::site::pause;

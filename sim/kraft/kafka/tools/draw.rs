@@ -9,8 +9,8 @@ use yakt_controller::kafka::protocol::{Request, encode_request};
 use yakt_metadata::Uuid;
 use yakt_sim_engine::world::rng::SeededRng;
 
+use super::super::check::protocol::KafkaJudge;
 use super::super::image::Image;
-use super::super::judge::KafkaJudge;
 
 /// The topics of the tools. Two of them collide, and some begin like others.
 pub(super) const TOPICS: [&str; 6] = ["kafka-1", "kafka.2", "kafka_2", "open", "open-1", "open-12"];

@@ -1,4 +1,4 @@
-//! HTTP in Kafka mode. The [oracle](crate::oracle) judges the answers.
+//! HTTP in Kafka mode. The [oracle](crate::check::oracle) judges the answers.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! Kafka's tools. They send every served request in every version, valid or not, directly or in an
-//! envelope, and as several users. The [judge](super::judge) checks the answers.
+//! envelope, and as several users. The [judge](super::check::protocol) checks the answers.
 //!
 //! An operation names a kind of request and a number. The number and the newest metadata decide the
 //! details, so that most requests concern objects that exist.
@@ -33,7 +33,7 @@ use yakt_sim_engine::load::operation::{LEADER, Operation};
 use yakt_sim_engine::load::{Demand, Session};
 use yakt_sim_engine::world::rng::SeededRng;
 
-use super::judge::is_forwardable;
+use super::check::protocol::is_forwardable;
 use super::link::Link;
 use super::site::{Site, listener};
 use crate::exemptions::EARLY_SNAPSHOT;

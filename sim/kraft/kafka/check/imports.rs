@@ -2,8 +2,8 @@
 
 use yakt_metadata::Unrecorded;
 
-use super::super::image::Image;
 use crate::Metadata;
+use crate::kafka::image::Image;
 
 /// An import keeps every object of its `copy`, apart from the lost controllers. It skips epochs and
 /// ids, and may elect.

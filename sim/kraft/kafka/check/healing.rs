@@ -16,11 +16,11 @@ use yakt_metadata::{BrokerId, HealChange, JobChange, JobScope};
 use yakt_sim_model::jobs::healing::Harm;
 use yakt_sim_model::{Model, job_change_in};
 
-use super::super::capacity::is_recent;
-use super::super::disk::{BROKERS, Disk};
+use crate::kafka::capacity::is_recent;
+use crate::kafka::disk::{BROKERS, Disk};
 
 /// A leader's decision reaches the log within this time.
-pub(in super::super) const DECISION_NANOS: u64 = 20_000_000_000;
+pub(in crate::kafka) const DECISION_NANOS: u64 = 20_000_000_000;
 
 /// The leader of an undisturbed cluster notices a hold within this time.
 const NOTICE_NANOS: u64 = 15_000_000_000;
@@ -32,16 +32,16 @@ const SETTLING_MICROS: u64 = 60_000_000;
 const GRACE_MICROS: u64 = 30_000_000;
 
 /// The brokers 1 and 2 share a rack, and so do the others.
-pub(in super::super) const fn rack(id: u32) -> bool {
+pub(in crate::kafka) const fn rack(id: u32) -> bool {
     id > 2
 }
 
-pub(in super::super) fn is_crowded(replicas: &[u32]) -> bool {
+pub(in crate::kafka) fn is_crowded(replicas: &[u32]) -> bool {
     replicas.len() > 1 && replicas.iter().all(|id| rack(*id) == rack(replicas[0]))
 }
 
 /// Whether broker `id` may get new replicas.
-pub(in super::super) fn is_open(model: &Model, id: u32) -> bool {
+pub(in crate::kafka) fn is_open(model: &Model, id: u32) -> bool {
     model.is_active(id) && !model.is_cordoned(id) && !model.jobs.cordons.contains(&id)
 }
 
@@ -80,7 +80,7 @@ struct Hold {
 }
 
 #[derive(Debug, Default)]
-pub(in super::super) struct HealingJudge {
+pub(in crate::kafka) struct HealingJudge {
     courses: BTreeMap<Harm, Course>,
     hold: Hold,
     /// The set time before the present entry, in microseconds.

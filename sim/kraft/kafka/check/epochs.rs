@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 /// The epoch of each offset that a broker has seen, in a batch or in the id of a snapshot.
 #[derive(Debug, Default)]
-pub(super) struct Epochs(BTreeMap<i64, i32>);
+pub(in crate::kafka) struct Epochs(BTreeMap<i64, i32>);
 
 impl Epochs {
-    pub(super) fn saw(&mut self, offset: i64, epoch: i32) -> Result<(), String> {
+    pub(in crate::kafka) fn saw(&mut self, offset: i64, epoch: i32) -> Result<(), String> {
         let higher = self.0.range(..=offset).next_back().filter(|(_, known)| **known > epoch);
         let lower = self.0.range(offset..).next().filter(|(_, known)| **known < epoch);
         if let Some((other, known)) = higher.or(lower) {

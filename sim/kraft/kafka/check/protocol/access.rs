@@ -16,10 +16,10 @@ use yakt_controller::kafka::protocol::security::{
 use yakt_metadata::{Acl, Command, QuotaEntity, ScramKeys, ScramMechanism};
 use yakt_sim_model::Model;
 
-use super::super::security::{PASSWORD, known_credential, sign};
 use super::case::{Case, Checked, Read, Sasl, Scene, ensure, is_about, range};
 use super::points::error::{self, INVALID_REQUEST, UNACCEPTABLE_CREDENTIAL};
 use super::writes::{Items, Wish, Write, legal, merged, require};
+use crate::kafka::security::{PASSWORD, known_credential, sign};
 
 /// The resource type, pattern, operation and permission of an ACL, and its name, principal and host.
 type Rule = ([i8; 4], [String; 3]);

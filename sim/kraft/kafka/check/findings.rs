@@ -5,9 +5,9 @@ use yakt_controller::kafka::protocol::resource::BROKER;
 use yakt_metadata::{Command, DivergentFetch, Finding};
 use yakt_sim_engine::check::nanos;
 
-use super::super::configs::ISR_MIN;
-use super::super::disk::Disk;
 use super::Judges;
+use crate::kafka::configs::ISR_MIN;
+use crate::kafka::disk::Disk;
 
 /// A finding is false if nothing has hindered its broker for this many seconds.
 const LAG_SECONDS: u64 = 5;

@@ -23,18 +23,18 @@ use yakt_controller::kafka::inspect::Proposed;
 use yakt_metadata::{Command, State};
 
 use self::case::{Call, Case, Memory, Step};
-pub(super) use self::case::{Caller, Sasl};
-pub(super) use self::dispatch::{CLIENT_ID_AT, is_forwardable};
+pub(in crate::kafka) use self::case::{Caller, Sasl};
+pub(in crate::kafka) use self::dispatch::{CLIENT_ID_AT, is_forwardable};
 pub(crate) use self::points::due as points_due;
 use yakt_sim_engine::check::nanos;
 use yakt_sim_engine::record::Violation;
 use yakt_sim_engine::record::exchanges::Exchange;
 use yakt_sim_model::Model;
 
-use super::image::Image;
-use super::security::Setup;
+use crate::check::oracle::Oracle;
 use crate::exemptions;
-use crate::oracle::Oracle;
+use crate::kafka::image::Image;
+use crate::kafka::security::Setup;
 
 mod access;
 mod brokers;
@@ -53,7 +53,7 @@ mod topics;
 mod writes;
 
 #[derive(Debug)]
-pub(super) struct KafkaJudge {
+pub(in crate::kafka) struct KafkaJudge {
     setup: Setup,
     /// The model at the start, and after each change of its records, jobs, findings, guard rails or version.
     steps: Vec<Step>,
@@ -66,18 +66,18 @@ pub(super) struct KafkaJudge {
     producer_ids: Vec<Range<i64>>,
     points: BTreeSet<String>,
     /// The first one that the run has not reported yet.
-    pub(super) contradiction: Option<String>,
+    pub(in crate::kafka) contradiction: Option<String>,
 }
 
 impl KafkaJudge {
-    pub(super) fn new(setup: Setup) -> Self {
+    pub(in crate::kafka) fn new(setup: Setup) -> Self {
         let (latest, open, calls, memory, producer_ids, points, contradiction) = Default::default();
         let steps = vec![Step::first()];
         Self { setup, steps, latest, open, calls, memory, producer_ids, points, contradiction }
     }
 
     /// Allows the repair of the partitions for which `plan` shows a loss.
-    pub(super) fn confirm_repair(&mut self, plan: &yakt_controller::api::RepairPlan) {
+    pub(in crate::kafka) fn confirm_repair(&mut self, plan: &yakt_controller::api::RepairPlan) {
         let confirmed = plan.partitions.iter().filter(|it| it.loss.is_some()).filter_map(|it| {
             let topic = self.image()?.topics.iter().find(|(_, name)| *name == it.topic.as_str())?;
             Some((*topic.0, it.partition_id.get()))
@@ -87,25 +87,25 @@ impl KafkaJudge {
     }
 
     /// Allows an unclean election for the library's client.
-    pub(super) fn confirm_election(&mut self, topic: yakt_metadata::Uuid) {
+    pub(in crate::kafka) fn confirm_election(&mut self, topic: yakt_metadata::Uuid) {
         self.memory.repairs.push((topic, 0));
     }
 
     /// Notes a contradiction unless `holds`.
-    pub(super) fn demand(&mut self, holds: bool, what: impl FnOnce() -> String) {
+    pub(in crate::kafka) fn demand(&mut self, holds: bool, what: impl FnOnce() -> String) {
         if !holds {
             self.contradiction.get_or_insert_with(what);
         }
     }
 
     /// The nodes' newest state in Kafka mode, and its next offset.
-    pub(super) fn latest(&self) -> Option<(i64, &State)> {
+    pub(in crate::kafka) fn latest(&self) -> Option<(i64, &State)> {
         let state = self.latest.as_ref().filter(|state| state.kafka().is_some())?;
         Some((state.next_offset().get().cast_signed(), state))
     }
 
     /// The model's newest metadata in Kafka mode.
-    pub(super) fn image(&self) -> Option<&Image> {
+    pub(in crate::kafka) fn image(&self) -> Option<&Image> {
         self.latest()
             .and(self.steps.last())
             .filter(|step| step.model.kafka.is_some())
@@ -113,12 +113,12 @@ impl KafkaJudge {
     }
 
     /// The model after its last change.
-    pub(super) fn model(&self) -> &Model {
+    pub(in crate::kafka) fn model(&self) -> &Model {
         &self.steps[self.steps.len() - 1].model
     }
 
     /// The model's first offset since the last restore, and its next offset.
-    pub(super) fn offsets(&self) -> (i64, i64) {
+    pub(in crate::kafka) fn offsets(&self) -> (i64, i64) {
         let kafka = self.steps.last().and_then(|step| step.model.kafka.as_ref());
         (
             kafka.map_or(0, |it| it.first_offset.cast_signed()),
@@ -127,7 +127,7 @@ impl KafkaJudge {
     }
 
     /// A broker has replayed the records before `offset`, and now has `image`.
-    pub(super) fn replayed(&mut self, offset: i64, image: &Image) {
+    pub(in crate::kafka) fn replayed(&mut self, offset: i64, image: &Image) {
         let step = self.steps.iter().rfind(|step| step.end() == offset && !step.model.is_passive());
         if let Some(Step { image: expected, .. }) = step.filter(|step| step.image != *image) {
             let what = format!(
@@ -138,7 +138,7 @@ impl KafkaJudge {
     }
 
     /// Checks that the last record is a no-op.
-    pub(super) fn check_idle(&self) -> Result<(), String> {
+    pub(in crate::kafka) fn check_idle(&self) -> Result<(), String> {
         let last = self.steps.last();
         case::ensure(
             last.is_none_or(|step| step.content == Proposed::Plain(Command::Idle)),
@@ -147,19 +147,19 @@ impl KafkaJudge {
     }
 
     /// The newest epoch whose leader an answer has named.
-    pub(super) fn epoch(&self) -> i32 {
+    pub(in crate::kafka) fn epoch(&self) -> i32 {
         self.memory.leaders.last_key_value().map_or(0, |(epoch, _)| *epoch)
     }
 
     /// The nodes are about to start from a backup that ends at `index`.
-    pub(super) fn restored(&mut self, index: u64) {
+    pub(in crate::kafka) fn restored(&mut self, index: u64) {
         self.steps.retain(|step| step.index <= index);
         self.steps.iter().for_each(|step| step.has_cause.set(true));
         (self.latest, self.open, self.memory) = Default::default();
     }
 
     /// A broker has got these producer ids. They must be new even after a restore.
-    pub(super) fn issued(&mut self, ids: Range<i64>) {
+    pub(in crate::kafka) fn issued(&mut self, ids: Range<i64>) {
         let is_new = self.producer_ids.iter().all(|it| it.end <= ids.start || ids.end <= it.start);
         self.demand(is_new && !ids.is_empty(), || format!("the producer ids {ids:?} are not new"));
         self.producer_ids.push(ids);
@@ -167,7 +167,7 @@ impl KafkaJudge {
 
     /// `caller` sends `frame` to `node`, which has `applied` the log up to that index. Returns the
     /// number of the request.
-    pub(super) fn sent(
+    pub(in crate::kafka) fn sent(
         &mut self,
         caller: &Caller,
         node: NodeId,
@@ -195,7 +195,7 @@ impl KafkaJudge {
 
     /// The request with this `number` gets `answer`, which may sign its `caller` in. Returns the
     /// points of coverage that the run has not reached before.
-    pub(super) fn received(
+    pub(in crate::kafka) fn received(
         &mut self,
         number: u64,
         caller: &mut Caller,
@@ -226,7 +226,7 @@ impl KafkaJudge {
     }
 
     /// The first node has applied the entry at `index`. Keeps the model's state, if that has changed.
-    pub(super) fn applied(
+    pub(in crate::kafka) fn applied(
         &mut self,
         oracle: &mut Oracle,
         nanos: u64,
@@ -262,7 +262,7 @@ impl KafkaJudge {
         Ok(())
     }
 
-    pub(super) fn finish(&self, exchanges: &[Exchange]) -> Result<usize, Violation> {
+    pub(in crate::kafka) fn finish(&self, exchanges: &[Exchange]) -> Result<usize, Violation> {
         causes::check(&self.steps, &self.open, exchanges)
             .map_err(|what| Violation::safety(format!("kafka: {what}")))
     }

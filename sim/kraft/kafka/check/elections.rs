@@ -7,10 +7,10 @@ use yakt_controller::kafka::inspect::Proposed;
 use yakt_metadata::{BrokerId, Command, ElectionCause, LogEnd};
 use yakt_sim_engine::check::nanos;
 
-use super::super::configs::allows_unclean;
-use super::super::disk::stated_directory;
-use super::super::ledger::key;
 use super::Judges;
+use crate::kafka::configs::allows_unclean;
+use crate::kafka::disk::stated_directory;
+use crate::kafka::image::key;
 use crate::{Metadata, exemptions};
 
 /// The time for which the manual lets an election wait for the directory of a replica.

@@ -12,9 +12,9 @@ use yakt_controller::kafka::protocol::quorum::Leader;
 use yakt_controller::kafka::protocol::records::Voter;
 
 use self::keys::Keys;
-use super::disk::BROKERS;
-use super::image::Image;
-use super::kraft::{Position, Replica, Role, Stored, is_node};
+use crate::kafka::disk::BROKERS;
+use crate::kafka::image::Image;
+use crate::kafka::kraft::{Position, Replica, Role, Stored, is_node};
 
 mod keys;
 #[cfg(test)]
@@ -36,8 +36,8 @@ impl Disk {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct History {
-    pub(super) keys: Keys,
+pub(in crate::kafka) struct History {
+    pub(in crate::kafka) keys: Keys,
     disks: BTreeMap<i32, Disk>,
     /// The newest log whose voters were Kafka's controllers, and their ids.
     quorum: (Position, Vec<i32>),
@@ -45,41 +45,41 @@ pub(super) struct History {
     /// The committed batches, by their ends.
     batches: BTreeMap<i64, Arc<Batch>>,
     /// The committed metadata, by its next offset.
-    pub(super) contents: BTreeMap<i64, Image>,
+    pub(in crate::kafka) contents: BTreeMap<i64, Image>,
     /// The last epoch and the voters at these offsets, as replicas have them.
     marks: BTreeMap<i64, (i32, Option<Arc<[Voter]>>)>,
     /// The topics that must exist, and those that must not.
-    pub(super) present: BTreeSet<String>,
-    pub(super) absent: BTreeSet<String>,
+    pub(in crate::kafka) present: BTreeSet<String>,
+    pub(in crate::kafka) absent: BTreeSet<String>,
 
     /// Until this time of the run, the operator has given the nodes a reason to send more than reads.
-    pub(super) switching_until: Duration,
+    pub(in crate::kafka) switching_until: Duration,
     /// The number of thaws that may still take effect.
-    pub(super) open_thaws: u32,
+    pub(in crate::kafka) open_thaws: u32,
     /// The end of the last export on which controllers have started.
-    pub(super) exported: Option<i64>,
+    pub(in crate::kafka) exported: Option<i64>,
     /// Whether all brokers are active, and no fault excuses a fencing.
-    pub(super) is_calm: bool,
+    pub(in crate::kafka) is_calm: bool,
 }
 
 impl History {
     /// The end of the committed records.
-    pub(super) fn end(&self) -> i64 {
+    pub(in crate::kafka) fn end(&self) -> i64 {
         self.contents.last_key_value().map_or(0, |(end, _)| *end)
     }
 
-    pub(super) fn latest(&self) -> Option<&Image> {
+    pub(in crate::kafka) fn latest(&self) -> Option<&Image> {
         self.contents.values().next_back()
     }
 
     /// The controllers that vote, or have voted last.
-    pub(super) fn voters(&self) -> &[i32] {
+    pub(in crate::kafka) fn voters(&self) -> &[i32] {
         &self.quorum.1
     }
 
     /// The controllers in the last committed record that names some. Unlike [`voters`](Self::voters),
     /// this ignores a controller that has overlooked its removal, and still takes itself for a voter.
-    pub(super) fn committed_voters(&self) -> Vec<i32> {
+    pub(in crate::kafka) fn committed_voters(&self) -> Vec<i32> {
         let all = self.marks.values().rev().filter_map(|(_, voters)| voters.as_ref());
         all.map(|voters| voters.iter().map(|it| it.id).collect::<Vec<_>>())
             .find(|ids| !ids.iter().copied().any(is_node))
@@ -87,19 +87,19 @@ impl History {
     }
 
     /// Whether replica `id` takes the nodes for the voters.
-    pub(super) fn has_seal(&self, id: i32) -> bool {
+    pub(in crate::kafka) fn has_seal(&self, id: i32) -> bool {
         self.disks.get(&id).is_some_and(Disk::is_sealed)
     }
 
     /// Whether Kafka's controllers are unable to elect a leader.
-    pub(super) fn is_sealed(&self) -> bool {
+    pub(in crate::kafka) fn is_sealed(&self) -> bool {
         let sealed = self.voters().iter().filter_map(|id| self.disks.get(id));
         2 * sealed.filter(|it| it.is_sealed() && it.position > self.quorum.0).count()
             > self.voters().len()
     }
 
     /// Judges `replica` after one of its steps.
-    pub(super) fn observe(&mut self, replica: &Replica) -> Result<(), String> {
+    pub(in crate::kafka) fn observe(&mut self, replica: &Replica) -> Result<(), String> {
         let (disk, log) = (self.disks.entry(replica.id).or_default(), &replica.log);
         (disk.position, disk.voters) = (log.position(), Arc::clone(replica.voters()));
         let until = replica.high_watermark.unwrap_or(disk.judged.min(disk.position.end));
@@ -133,7 +133,7 @@ impl History {
     }
 
     /// A message or a replica names `leader`.
-    pub(super) fn named(&mut self, &Leader { id, epoch }: &Leader) -> Result<(), String> {
+    pub(in crate::kafka) fn named(&mut self, &Leader { id, epoch }: &Leader) -> Result<(), String> {
         match (id >= 0).then(|| *self.leaders.entry(epoch).or_insert(id)) {
             Some(other) if other != id => {
                 Err(format!("one leader: both {other} and {id} lead epoch {epoch}"))
@@ -182,7 +182,7 @@ impl History {
     }
 
     /// A node shows `content` as the metadata before the offset `end`.
-    pub(super) fn shown(&mut self, end: i64, content: Image) -> Result<(), String> {
+    pub(in crate::kafka) fn shown(&mut self, end: i64, content: Image) -> Result<(), String> {
         if end > self.end() && !self.is_sealed() {
             return Err(format!(
                 "one quorum: a node applies offset {}, which Kafka has not committed, while Kafka can still elect",
@@ -203,7 +203,7 @@ impl History {
     }
 
     /// Compares the newest metadata with the answers to the writers.
-    pub(super) fn check_promises(&self) -> Result<(), String> {
+    pub(in crate::kafka) fn check_promises(&self) -> Result<(), String> {
         let Some((end, latest)) = self.contents.last_key_value() else { return Ok(()) };
         if let Some(lost) = self.present.iter().find(|it| latest.topic_id(it).is_none()) {
             return Err(format!("acknowledged changes: {lost:?} is missing before offset {end}"));
@@ -223,7 +223,7 @@ impl History {
 
     /// A node has sent Kafka the request `name`, which is no read. After a cut, it may arrive many
     /// seconds after it was `sent`.
-    pub(super) fn disturbed(&self, name: &str, sent: Duration) -> Result<(), String> {
+    pub(in crate::kafka) fn disturbed(&self, name: &str, sent: Duration) -> Result<(), String> {
         if sent < self.switching_until {
             Ok(())
         } else {

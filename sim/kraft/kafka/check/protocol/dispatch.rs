@@ -12,19 +12,19 @@ use yakt_controller::kafka::protocol::{
     APIS, Header, Request, admin, brokers, controllers, decode_response, reencode, tokens,
 };
 
-use super::super::security::ANONYMOUS;
 use super::case::{Caller, Case, Checked, Read, Sasl, Scene, ensure};
 use super::points::{self, error};
 use super::writes;
+use crate::kafka::security::ANONYMOUS;
 
 /// The error codes of an answer, or the rule that it breaks.
 type Judged = Result<Vec<i16>, String>;
 
 /// The position of the client id in the frame of a request.
-pub(in super::super) const CLIENT_ID_AT: usize = 8;
+pub(in crate::kafka) const CLIENT_ID_AT: usize = 8;
 
 /// The requests that Kafka's `ApiKeys` calls forwardable.
-pub(in super::super) const fn is_forwardable(key: i16) -> bool {
+pub(in crate::kafka) const fn is_forwardable(key: i16) -> bool {
     matches!(key, 19 | 20 | 30 | 31 | 33 | 37..=40 | 43..=46 | 49 | 51 | 55 | 57 | 64 | 67 | 80 | 81 | 94)
 }
 

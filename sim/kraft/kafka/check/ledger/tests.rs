@@ -1,7 +1,7 @@
 use yakt_controller::kafka::protocol::resource::BROKER;
 
-use super::super::configs::UNCLEAN;
 use super::*;
+use crate::kafka::configs::UNCLEAN;
 
 const KEY: Key = (Uuid::from_u128(9), 0);
 const MESSAGE: Entry = Entry { epoch: 0, value: 100 };

@@ -9,8 +9,8 @@ use std::time::Duration;
 use yakt_controller::kafka::inspect::Proposed;
 use yakt_metadata::{Command, Switch};
 
-use super::super::image::Image;
-use super::BROKERS;
+use crate::kafka::disk::BROKERS;
+use crate::kafka::image::Image;
 
 /// The nodes wait two minutes by the manual. Their clocks may run a little fast.
 const PROMISED: Duration = Duration::from_secs(115);

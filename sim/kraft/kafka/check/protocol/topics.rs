@@ -14,7 +14,7 @@ use super::case::{Case, Checked, Scene, Step, ensure};
 use super::points::error;
 use super::settings::{known_of_topic, topic_configs};
 use super::writes::{Items, Wish, Write, by_name, legal, merged, require, trial};
-use crate::oracle::{is_meant, placement_by_proposer};
+use crate::check::oracle::{is_meant, placement_by_proposer};
 
 /// The seconds of `controller_mutation_rate` that a client can save up.
 const BURST_SECONDS: f64 = 11.0;

@@ -11,7 +11,7 @@ use yakt_sim_engine::record::exchanges::Exchange;
 
 use super::case::{Call, Case, Memory, Step};
 use super::dispatch;
-use crate::oracle::asks_for;
+use crate::check::oracle::asks_for;
 
 /// A timer's command follows the state that it is based on within this many steps. Each client has
 /// one request under way, with a few items.

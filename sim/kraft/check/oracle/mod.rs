@@ -30,9 +30,9 @@ use yakt_metadata::{
     Audience, Batch, Command, HistoryEntry, Phase, RecordOffset, SnapshotKind, State,
 };
 
-pub(super) use self::beliefs::Belief;
-pub(super) use self::intent::is_meant;
-pub(super) use self::writes::{asks_for, placement_by_proposer};
+pub(crate) use self::beliefs::Belief;
+pub(crate) use self::intent::is_meant;
+pub(crate) use self::writes::{asks_for, placement_by_proposer};
 use yakt_sim_engine::check::facts::Facts;
 use yakt_sim_engine::check::linear::brief;
 use yakt_sim_engine::check::operators::SLACK_NANOS;
@@ -42,7 +42,7 @@ use yakt_sim_model::kafka::inherit::Inheritance;
 use yakt_sim_model::kafka::records::same_records;
 use yakt_sim_model::{Answer, Input, Members, Model, Placed, placed};
 
-use super::Metadata;
+use crate::Metadata;
 
 mod beliefs;
 mod history;
@@ -65,7 +65,7 @@ type Checked = Result<(), String>;
 
 /// The model, and the log that it has applied.
 #[derive(Debug, Default)]
-pub(super) struct Oracle {
+pub(crate) struct Oracle {
     model: Model,
     /// The entries that have a proposal. *State n* is the state after the first n of them.
     log: Vec<Logged>,
@@ -82,32 +82,32 @@ pub(super) struct Oracle {
     /// Whether the state is that of an import, which has not resumed yet.
     is_imported: bool,
     /// The broker, the start and the end of each heartbeat in Kafka's protocol.
-    pub(super) heartbeats: Vec<(i32, u64, Option<u64>)>,
+    pub(crate) heartbeats: Vec<(i32, u64, Option<u64>)>,
 }
 
 /// A committed command, and its results in the model.
 #[derive(Debug)]
-pub(super) struct Logged {
-    pub(super) index: u64,
+pub(crate) struct Logged {
+    pub(crate) index: u64,
     /// The virtual time at which the first node applied it.
     nanos: u64,
-    pub(super) term: u64,
+    pub(crate) term: u64,
     version: Version,
     stamp: u64,
-    pub(super) command: Input,
-    pub(super) placed: Placed,
+    pub(crate) command: Input,
+    pub(crate) placed: Placed,
     members: Members,
-    pub(super) answer: Answer,
+    pub(crate) answer: Answer,
     /// The offset of the first record.
     offset: u64,
     records: Vec<Value>,
     /// The records for Kafka's brokers. After the comparison, they have the order of the nodes.
-    pub(super) fetched: Vec<LogRecord>,
+    pub(crate) fetched: Vec<LogRecord>,
     /// Its entry in the history of the first node that applied it.
-    pub(super) entry: Option<HistoryEntry>,
+    pub(crate) entry: Option<HistoryEntry>,
     /// How the audit log names the partitions that it has left recovering, and their leaders.
     recovering: BTreeSet<String>,
-    pub(super) inheritance: Option<Inheritance>,
+    pub(crate) inheritance: Option<Inheritance>,
     /// The records of all objects, if the nodes lead after an inheritance.
     baseline: Vec<Value>,
     is_passive: bool,
@@ -138,7 +138,7 @@ impl<'a> Claim<'a> {
 
 impl Oracle {
     /// A node applied `entry`, answered `reply`, and is now in `state`.
-    pub(super) fn applied(
+    pub(crate) fn applied(
         &mut self,
         nanos: u64,
         entry: &LogEntry,
@@ -174,17 +174,17 @@ impl Oracle {
     }
 
     /// The last command, and the model after it.
-    pub(super) fn newest(&mut self) -> Option<(&Logged, &mut Model)> {
+    pub(crate) fn newest(&mut self) -> Option<(&Logged, &mut Model)> {
         self.log.last().zip(Some(&mut self.model))
     }
 
     /// A copy of the model after the last command.
-    pub(super) fn model(&mut self) -> Model {
+    pub(crate) fn model(&mut self) -> Model {
         self.model.copy()
     }
 
     /// Returns to the entry at `index`, because the nodes start from a backup that ends there.
-    pub(super) fn restored(&mut self, index: u64) {
+    pub(crate) fn restored(&mut self, index: u64) {
         self.log.retain(|logged| logged.index <= index);
         self.inherited = self.log.len();
         (self.model, self.index, self.compared) = (Model::default(), Some(index), 0);
@@ -310,7 +310,7 @@ impl Oracle {
     }
 
     /// Judges all `exchanges` of a run, and the `beliefs` of clients at their virtual times.
-    pub(super) fn check(
+    pub(crate) fn check(
         &self,
         exchanges: &[Exchange],
         beliefs: &[(u64, Belief)],

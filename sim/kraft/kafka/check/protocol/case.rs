@@ -13,16 +13,16 @@ use yakt_controller::kafka::protocol::security::acl;
 use yakt_metadata::Uuid;
 use yakt_sim_model::{Model, Placed};
 
-use super::super::image::Image;
-use super::super::security::{SUPER_USERS, Setup};
 use super::points::error;
-use crate::oracle::Logged;
+use crate::check::oracle::Logged;
+use crate::kafka::image::Image;
+use crate::kafka::security::{SUPER_USERS, Setup};
 
 pub(super) type Checked = Result<(), String>;
 
 /// The progress of SASL on a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in super::super) enum Sasl {
+pub(in crate::kafka) enum Sasl {
     /// The connection has no TLS.
     #[default]
     Impossible,
@@ -34,16 +34,16 @@ pub(in super::super) enum Sasl {
 
 /// The user of a connection, or the client in an envelope.
 #[derive(Clone, Debug, Default)]
-pub(in super::super) struct Caller {
+pub(in crate::kafka) struct Caller {
     /// Empty before the caller has signed in.
-    pub(in super::super) principal: String,
-    pub(in super::super) sasl: Sasl,
+    pub(in crate::kafka) principal: String,
+    pub(in crate::kafka) sasl: Sasl,
     /// Only envelopes have one, because simulated hosts have names.
-    pub(in super::super) address: Option<IpAddr>,
-    pub(in super::super) is_forwarded: bool,
-    pub(in super::super) has_token: bool,
+    pub(in crate::kafka) address: Option<IpAddr>,
+    pub(in crate::kafka) is_forwarded: bool,
+    pub(in crate::kafka) has_token: bool,
     /// The client id of its last request.
-    pub(in super::super) client_id: String,
+    pub(in crate::kafka) client_id: String,
 }
 
 /// A state of the model, and the command that led to it.

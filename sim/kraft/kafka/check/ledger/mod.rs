@@ -10,49 +10,42 @@ use std::collections::{BTreeMap, BTreeSet};
 use yakt_controller::kafka::protocol::records::{PartitionRecord, RegisterBrokerRecord};
 use yakt_metadata::Uuid;
 
-use super::configs::allows_unclean;
-use super::image::Image;
 use crate::exemptions;
 use crate::fleet::log::{Entry, Log};
 use crate::fleet::wire::Key;
+use crate::kafka::configs::allows_unclean;
+use crate::kafka::image::{DATA, Image, key};
 
 #[cfg(test)]
 mod tests;
 
-/// The names of the topics with messages begin with this text.
-pub(super) const DATA: &str = "data-";
-
-pub(super) fn key(partition: &PartitionRecord) -> Key {
-    (partition.topic, partition.index.cast_unsigned())
-}
-
 /// The data that a replica has lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Loss {
+pub(in crate::kafka) enum Loss {
     Unsynced,
     Directory,
 }
 
 #[derive(Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
-pub(super) struct Ledger {
+pub(in crate::kafka) struct Ledger {
     accounts: BTreeMap<Key, Account>,
     brokers: BTreeMap<i32, RegisterBrokerRecord>,
     /// The next offset of the metadata.
-    pub(super) end: i64,
+    pub(in crate::kafka) end: i64,
     /// The highest offset up to which a broker has acted on the metadata.
-    pub(super) published: i64,
+    pub(in crate::kafka) published: i64,
     /// Whether Kafka's controller has decided the present change.
     is_by_kafka: bool,
     has_elr: bool,
     /// Whether the nodes wait for the last full ISR, as they do from version 5 on.
-    pub(super) keeps_full_isrs: bool,
+    pub(in crate::kafka) keeps_full_isrs: bool,
     /// Whether the present command is an election that the nodes hold by themselves.
-    pub(super) is_automatic: bool,
+    pub(in crate::kafka) is_automatic: bool,
     /// Whether the present command is neither an election nor a repair.
-    pub(super) is_without_election: bool,
+    pub(in crate::kafka) is_without_election: bool,
     /// The partitions for which the last command of the nodes has held an unclean election.
-    pub(super) elected: Vec<PartitionRecord>,
+    pub(in crate::kafka) elected: Vec<PartitionRecord>,
     /// Whether the next state is that of a backup.
     is_restored: bool,
 }
@@ -126,7 +119,7 @@ impl Ledger {
     }
 
     /// A command has led to `image`, which ends before the offset `end`.
-    pub(super) fn applied(&mut self, image: &Image, end: i64) {
+    pub(in crate::kafka) fn applied(&mut self, image: &Image, end: i64) {
         if std::mem::replace(&mut self.end, end) == end && !self.is_restored {
             return;
         }
@@ -196,7 +189,7 @@ impl Ledger {
     }
 
     /// Like [`applied`](Self::applied), for the records of Kafka's controller.
-    pub(super) fn inherited(&mut self, image: &Image, end: i64) {
+    pub(in crate::kafka) fn inherited(&mut self, image: &Image, end: i64) {
         self.is_by_kafka = true;
         self.applied(image, end);
         self.is_by_kafka = false;
@@ -204,7 +197,7 @@ impl Ledger {
 
     /// The nodes are about to start from an import of `image`. The later records are lost, which excuses
     /// nothing unless they `were_used` by a broker, and no copy has them.
-    pub(super) fn imported(&mut self, image: &Image, were_used: bool) {
+    pub(in crate::kafka) fn imported(&mut self, image: &Image, were_used: bool) {
         (self.is_restored, self.brokers) = (were_used, image.brokers.clone());
         for record in image.partitions.values().filter(|_| !were_used) {
             if let Some(account) = self.accounts.get_mut(&key(record)) {
@@ -215,12 +208,12 @@ impl Ledger {
     }
 
     /// The nodes are about to start from a backup.
-    pub(super) fn restored(&mut self) {
+    pub(in crate::kafka) fn restored(&mut self) {
         self.is_restored = true;
     }
 
     /// All brokers are down after a restore. `log` finds a replica in a directory of a broker.
-    pub(super) fn await_heirs(&mut self, log: impl Fn(Key, i32, Uuid) -> Option<Log>) {
+    pub(in crate::kafka) fn await_heirs(&mut self, log: impl Fn(Key, i32, Uuid) -> Option<Log>) {
         for (key, account) in &mut self.accounts {
             let PartitionRecord { replicas, directories, isr, .. } = &account.record;
             let members = replicas.iter().zip(directories).filter(|(id, _)| isr.contains(id));
@@ -231,12 +224,12 @@ impl Ledger {
     }
 
     /// The brokers have returned after a restore, and may fail again.
-    pub(super) fn dismiss_heirs(&mut self) {
+    pub(in crate::kafka) fn dismiss_heirs(&mut self) {
         self.accounts.values_mut().for_each(|account| account.heirs.clear());
     }
 
     /// The replica on `broker` has lost data. The broker still has the directories `intact`.
-    pub(super) fn damaged(&mut self, key: Key, broker: i32, loss: Loss, intact: &[Uuid]) {
+    pub(in crate::kafka) fn damaged(&mut self, key: Key, broker: i32, loss: Loss, intact: &[Uuid]) {
         let guard = self.guard();
         let Some(account) = self.accounts.get_mut(&key) else { return };
         let record = account.record.clone();
@@ -260,7 +253,7 @@ impl Ledger {
     }
 
     /// A producer with `acks=all` was told that `entry` is at `offset`.
-    pub(super) fn acknowledged(&mut self, key: Key, offset: usize, entry: Entry) {
+    pub(in crate::kafka) fn acknowledged(&mut self, key: Key, offset: usize, entry: Entry) {
         if let Some(account) = self.accounts.get_mut(&key) {
             account.acknowledged.push((offset, entry));
         }
@@ -268,7 +261,12 @@ impl Ledger {
 
     /// A broker has deleted the messages up to the time `newest`. Its metadata allows that for the
     /// messages before the time `allowed`.
-    pub(super) fn deleted(&mut self, key: Key, newest: u64, allowed: u64) -> Result<(), String> {
+    pub(in crate::kafka) fn deleted(
+        &mut self,
+        key: Key,
+        newest: u64,
+        allowed: u64,
+    ) -> Result<(), String> {
         let Some(account) = self.accounts.get_mut(&key) else { return Ok(()) };
         account.expired = account.expired.max(allowed);
         if exemptions::RETENTION.excuses(newest < allowed) {
@@ -281,7 +279,7 @@ impl Ledger {
     }
 
     /// `broker` begins to lead in `epoch`, with this `log`.
-    pub(super) fn leads(
+    pub(in crate::kafka) fn leads(
         &mut self,
         key: Key,
         broker: i32,
@@ -302,7 +300,12 @@ impl Ledger {
     }
 
     /// Checks the answer that `broker` has become the leader after `epoch`.
-    pub(super) fn check_elected(&self, key: Key, broker: i32, epoch: u32) -> Result<(), String> {
+    pub(in crate::kafka) fn check_elected(
+        &self,
+        key: Key,
+        broker: i32,
+        epoch: u32,
+    ) -> Result<(), String> {
         let is_false = |it: &&Account| it.leaders.range(epoch + 1..).all(|(_, id)| *id != broker);
         let account = self.accounts.get(&key).filter(is_false);
         account.map_or(Ok(()), |it| {
@@ -311,13 +314,13 @@ impl Ledger {
     }
 
     /// Checks that `log` has every message that must survive.
-    pub(super) fn check(&self, key: Key, log: &Log) -> Result<(), String> {
+    pub(in crate::kafka) fn check(&self, key: Key, log: &Log) -> Result<(), String> {
         self.find_loss(key, u32::MAX, |offset, entry| log.get(offset) != Some(entry))
     }
 
     /// The log `winner` replaces `rival` from `epoch` on. It may lack one of the rival's messages only if
     /// it has the writes of a later leader, and a loss `is_accepted`.
-    pub(super) fn compare(
+    pub(in crate::kafka) fn compare(
         &self,
         key: Key,
         epoch: u32,
@@ -334,19 +337,19 @@ impl Ledger {
     }
 
     /// An import has left out a broker with newer metadata. Both sides may take messages from now on.
-    pub(super) fn split(&mut self) {
+    pub(in crate::kafka) fn split(&mut self) {
         for it in self.accounts.values_mut().filter(|it| it.damaged.is_empty()) {
             it.split = it.split.or(it.leaders.keys().last().map(|epoch| epoch + 1));
         }
     }
 
     /// The first leader epoch after an import that has left two histories of this partition.
-    pub(super) fn split_of(&self, key: Key) -> Option<u32> {
+    pub(in crate::kafka) fn split_of(&self, key: Key) -> Option<u32> {
         self.accounts.get(&key)?.split
     }
 
     /// A follower with `log` is about to cut it to that of its `leader`.
-    pub(super) fn cuts(&self, key: Key, log: &Log, leader: &Log) -> Result<(), String> {
+    pub(in crate::kafka) fn cuts(&self, key: Key, log: &Log, leader: &Log) -> Result<(), String> {
         let Some(epoch) = self.split_of(key) else { return Ok(()) };
         self.compare(key, epoch, (leader, log), false)
             .map_err(|lack| format!("a follower cuts its log after an import, but {lack}"))

@@ -9,11 +9,10 @@ use parking_lot::Mutex;
 use yakt_base::machine::Timestamp;
 use yakt_sim_engine::check::nanos;
 
-use super::super::configs::Settings;
-use super::super::disk::Disk;
-use super::super::image::Image;
-use super::super::ledger::{DATA, key};
 use crate::fleet::wire::Key;
+use crate::kafka::configs::Settings;
+use crate::kafka::disk::Disk;
+use crate::kafka::image::{DATA, Image, key};
 
 #[derive(Debug, Default)]
 struct FullIsr {
@@ -27,7 +26,7 @@ struct FullIsr {
 }
 
 #[derive(Debug, Default)]
-pub(in super::super) struct FullIsrs(BTreeMap<Key, FullIsr>);
+pub(in crate::kafka) struct FullIsrs(BTreeMap<Key, FullIsr>);
 
 impl FullIsrs {
     pub(super) fn is_member(&self, key: Key, id: i32) -> bool {

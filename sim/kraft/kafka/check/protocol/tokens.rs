@@ -13,10 +13,10 @@ use yakt_controller::kafka::protocol::tokens::{
 use yakt_metadata::{Command, TokenPeriod};
 use yakt_sim_model::Model;
 
-use super::super::security::{ANONYMOUS, token_password};
 use super::case::{Case, Checked, Scene, Step, ensure};
 use super::points::error;
 use super::writes::{Items, Wish, Write, legal, require, whole};
+use crate::kafka::security::{ANONYMOUS, token_password};
 
 const RENEWAL: &str = "delegation.token.expiry.time.ms";
 

@@ -9,9 +9,9 @@ use yakt_controller::kafka::protocol::records::{
     FeatureLevelRecord, LogRecord, TopicRecord, Voter, VotersRecord,
 };
 
-use super::super::image::Image;
-use super::super::kraft::{Replica, Role, Setup, endpoint};
 use super::History;
+use crate::kafka::image::Image;
+use crate::kafka::kraft::{Replica, Role, Setup, endpoint};
 
 const NODE: i32 = 3_001;
 
