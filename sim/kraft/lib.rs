@@ -1,15 +1,13 @@
 //! YAKt's metadata service as a system under test.
 //!
-//! A scenario is a list of actors. One `system` plays them, and one [judge](check) runs every checker,
-//! unless the table in `exemptions` has a reason against it.
+//! A scenario is a list of [actors]. One `system` plays them, and one [judge](check) runs every
+//! checker, unless the table in `exemptions` has a reason against it.
 
 #![allow(missing_docs, reason = "most public names are only for the other crates")]
 
 use yakt_base::machine::Replicated;
 use yakt_metadata::State;
 use yakt_sim_engine::record::exemptions::Exemption;
-
-use self::actor::Actor;
 
 pub use self::system::MetadataService;
 use yakt_sim_engine::cluster::service;
@@ -18,7 +16,7 @@ use yakt_sim_engine::play::scenario::{Scenario, Source, Sut, System};
 use yakt_sim_engine::record::hosts::NODES;
 use yakt_sim_engine::world::env::SimEnv;
 
-mod actor;
+mod actors;
 // The unit tests compile no node, which would take minutes.
 #[cfg(not(test))]
 mod apps;
@@ -30,6 +28,7 @@ mod incident;
 mod jobs;
 mod kafka;
 mod keyed;
+mod participants;
 mod reports;
 mod retries;
 mod safety;
@@ -50,12 +49,12 @@ pub(crate) type Metadata = Replicated<State>;
 pub type Routes = service::Routes<State>;
 
 /// The metadata service with its usual routes.
-pub const SYSTEM: Sut = &MetadataService::of(NODES, &[Actor::Clients]);
+pub const SYSTEM: Sut = &MetadataService::of(NODES, &[&actors::Clients]);
 
 /// A scenario with these actors.
 macro_rules! scenario {
     ($name:literal, $theme:expr, [$($actor:ident),*], $about:literal) => {{
-        const ACTORS: &[Actor] = &[$(Actor::$actor),*];
+        const ACTORS: &[&dyn actors::Actor] = &[$(&actors::$actor),*];
         const THEME: Theme = Theme { name: $name, ..$theme };
         const OWN: &MetadataService = &MetadataService::of(THEME.nodes, ACTORS);
         let source = Source::Shaped(THEME, |it, seed| OWN.schedule(it, seed), |it| OWN.extend(it));

@@ -25,12 +25,12 @@ use yakt_sim_engine::record::request::Request;
 use yakt_sim_engine::world::env::SimEnv;
 use yakt_sim_engine::world::rng::SeededRng;
 
-use super::actor::Actor;
+use super::actors::{self, Actor, NewClient, Parts};
 use super::check::MetadataJudge;
-use super::fleet::{self, Fleet};
-use super::kafka::{self, takeover};
+use super::kafka;
+use super::participants::{BrokerKind, Participants};
 use super::stored::Storing;
-use super::{Routes, contract, jobs, retries, router, safety, workload};
+use super::{Routes, contract, fleet, router, safety, workload};
 
 /// The newest versions of the previous release. A node serves no earlier ones.
 pub(super) const PREVIOUS_VERSION: Version = Version::new(6, 4);
@@ -38,19 +38,15 @@ pub(super) const PREVIOUS_VERSION: Version = Version::new(6, 4);
 /// The duration of a steady load, in milliseconds.
 const STEADY_MILLIS: u64 = 120_000;
 
-/// Largest number of operations of [`Actor::Clients`] beside brokers. Their checks read the whole
-/// state after each command, so a large state makes a run slow.
-const SHARED_OPERATIONS_MAX: usize = 500;
-
 /// The metadata service.
 pub struct MetadataService {
     routes: Option<Routes>,
     nodes: NodeId,
-    actors: &'static [Actor],
+    actors: &'static [&'static dyn Actor],
 }
 
 impl MetadataService {
-    pub(super) const fn of(nodes: NodeId, actors: &'static [Actor]) -> Self {
+    pub(super) const fn of(nodes: NodeId, actors: &'static [&'static dyn Actor]) -> Self {
         Self { routes: None, nodes, actors }
     }
 
@@ -58,20 +54,20 @@ impl MetadataService {
     /// never freed.
     #[must_use]
     pub fn with_routes(routes: Routes) -> Sut {
-        Box::leak(Box::new(Self { routes: Some(routes), ..Self::of(NODES, &[Actor::Clients]) }))
+        Box::leak(Box::new(Self { routes: Some(routes), ..Self::of(NODES, &[&actors::Clients]) }))
     }
 
-    fn has(&self, actor: Actor) -> bool {
-        self.actors.contains(&actor)
-    }
-
-    fn has_only_clients(&self) -> bool {
-        self.actors == [Actor::Clients]
+    fn participants(&self) -> Participants {
+        let mut participants = Participants::default();
+        for actor in self.actors {
+            actor.join(&mut participants);
+        }
+        participants
     }
 
     pub(super) fn schedule(&self, theme: Theme, seed: u64) -> Schedule {
-        if self.has(Actor::Controllers) {
-            takeover::plan::schedule(theme, self, seed)
+        if self.participants().has_controllers {
+            kafka::takeover::plan::schedule(theme, self, seed)
         } else {
             theme.draw(self, seed)
         }
@@ -80,23 +76,7 @@ impl MetadataService {
     /// Adds the steps of the actors.
     pub(super) fn extend(&self, schedule: &mut Schedule) {
         for actor in self.actors {
-            match actor {
-                Actor::Jobs => jobs::extend(schedule),
-                Actor::Brokers => {
-                    kafka::plan::add_topics(schedule, self.actors);
-                    kafka::plan::add_wrong_address(schedule);
-                }
-                Actor::BrokerFaults => kafka::stories::add(schedule, self.actors),
-                Actor::Healer => {
-                    kafka::plan::add_disks(schedule);
-                    jobs::extend_for_healing(schedule);
-                }
-                Actor::Upgrader => kafka::plan::add_levels(schedule),
-                Actor::Controllers => takeover::plan::add_objects(schedule),
-                Actor::Switcher => takeover::plan::add_switches(schedule),
-                Actor::Migrator => takeover::plan::add_round_trip(schedule),
-                _ => {}
-            }
+            actor.extend(schedule, self.participants());
         }
     }
 }
@@ -109,7 +89,7 @@ impl Service for MetadataService {
     #[cfg_attr(test, expect(unused_variables, reason = "unit tests start no node"))]
     fn node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
         let routes = self.routes.clone().unwrap_or_else(|| {
-            if self.has(Actor::Fleet) {
+            if self.participants().brokers == Some(BrokerKind::Fleet) {
                 Arc::new(|node| fleet::tap::recorded(router(node)))
             } else if yakt_sim_engine::incident::current().is_some() {
                 Arc::new(|node| {
@@ -129,8 +109,8 @@ impl Service for MetadataService {
                 node: yakt_cluster::node::Node::new(env, options),
                 routes,
             };
-            if self.has(Actor::Brokers) {
-                Arc::new(kafka::hosted::WithKafka::new(self.actors, options, host))
+            if self.participants().has_kafka() {
+                Arc::new(kafka::hosted::WithKafka::new(self.participants(), options, host))
             } else {
                 Arc::new(host(options))
             }
@@ -153,15 +133,11 @@ impl Service for MetadataService {
     }
 
     fn judge(&self) -> Box<dyn Judge> {
-        let mut judge = MetadataJudge::of(self.actors);
+        let mut judge = MetadataJudge::of(self.participants());
         if let Some(state) = yakt_sim_engine::incident::state() {
             judge.start_over(state.summary().last.index, true);
         }
-        if self.has(Actor::Fleet) {
-            judge.of_brokers = Some(Box::new(fleet::judge::FleetJudge::default()));
-        } else if self.has(Actor::Brokers) {
-            judge.of_brokers = Some(Box::new(kafka::check::Judges::new(self.actors)));
-        }
+        judge.of_brokers = self.actors.iter().find_map(|actor| actor.judge(self.participants()));
         Box::new(judge)
     }
 
@@ -194,7 +170,7 @@ impl Service for MetadataService {
         if super::incident::has_kafka() {
             return super::incident::write(name);
         }
-        if self.has(Actor::Brokers) {
+        if self.participants().has_kafka() {
             // A topic would need an active broker. The key makes the log entry as long as the name.
             return safety::configure("BROKER", "", "log.cleaner.backoff.ms", ("SET", "9"))
                 .keyed(name);
@@ -206,7 +182,7 @@ impl Service for MetadataService {
         if super::incident::has_kafka() {
             return Request::get("/describe_guard_rails");
         }
-        if self.has(Actor::Brokers) {
+        if self.participants().has_kafka() {
             return Request::get("/describe_kafka");
         }
         Request::get(format!("/get_topic_by_name/{name}"))
@@ -237,22 +213,7 @@ impl Service for MetadataService {
 
 impl Clients for MetadataService {
     fn draw(&self, rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
-        let plans = self.actors.iter().flat_map(|actor| match actor {
-            Actor::Clients if self.has_only_clients() => workload::draw(rng, demand),
-            Actor::Clients => {
-                let plans = workload::draw(rng, demand);
-                let each = SHARED_OPERATIONS_MAX / plans.len();
-                plans.into_iter().map(|plan| plan.into_iter().take(each).collect()).collect()
-            }
-            Actor::Retriers => retries::draw(rng, demand),
-            Actor::Fleet => fleet::plan::draw(rng, demand),
-            Actor::Tools => kafka::tools::draw(rng, demand),
-            Actor::Brokers => vec![kafka::plan::draw_producer(rng, demand)],
-            Actor::BrokerFaults => vec![kafka::plan::draw_faults(rng, demand)],
-            Actor::Controllers => vec![takeover::plan::draw_writer(rng, demand)],
-            _ => Vec::new(),
-        });
-        plans.collect()
+        self.actors.iter().flat_map(|actor| actor.draw(rng, demand, self.participants())).collect()
     }
 
     fn draw_steady(
@@ -261,7 +222,7 @@ impl Clients for MetadataService {
         clients: usize,
         nodes: NodeId,
     ) -> Vec<Vec<Operation>> {
-        if self.has_only_clients() {
+        if self.participants().has_only_clients() {
             return workload::draw_steady(rng, clients, nodes);
         }
         let duration = STEADY_MILLIS;
@@ -274,111 +235,49 @@ impl Clients for MetadataService {
         clients: &mut Vec<Vec<Operation>>,
         nodes: NodeId,
     ) -> bool {
-        self.has_only_clients().then(|| workload::enlarge(rng, clients, nodes)).is_some()
+        self.participants()
+            .has_only_clients()
+            .then(|| workload::enlarge(rng, clients, nodes))
+            .is_some()
     }
 
     fn begin(&self, cluster: &Cluster) {
-        if self.has(Actor::Fleet) {
-            Fleet::begin(cluster, self.actors);
-        } else if self.has(Actor::Brokers) {
-            kafka::StepDrivers::begin(cluster, self.actors);
+        for actor in self.actors {
+            actor.begin(cluster, self.participants());
         }
     }
 
     fn end<'a>(&'a self, cluster: &'a Cluster) -> Pinned<'a, Result<(), Violation>> {
         Box::pin(async {
-            if self.has(Actor::Fleet) {
-                cluster.attached::<Fleet>().end(self.actors).await?;
-            } else if self.has(Actor::Brokers) {
-                cluster.attached::<kafka::StepDrivers>().end().await?;
+            for actor in self.actors {
+                actor.end(cluster, self.participants()).await?;
             }
             Ok(())
         })
     }
 
     fn session(&self, number: usize, client: Client, cluster: &Cluster) -> Box<dyn Session> {
-        let (env, mut first) = (client.env().clone(), Some(client));
-        let mut client = || {
-            first
-                .take()
-                .unwrap_or_else(|| Client::new(env.clone()).noting(cluster.exchanges().clone()))
-        };
-        let broker_driver = || Arc::clone(&cluster.attached::<kafka::StepDrivers>().broker_driver);
-        let parts = self.actors.iter().filter_map(|actor| -> Option<Part> {
-            Some(match actor {
-                Actor::Clients => {
-                    (&[], Box::new(workload::Session::new(number, client(), cluster.clone())))
-                }
-                Actor::Retriers => {
-                    (&retries::KEYS, Box::new(retries::Player::new(client(), cluster)))
-                }
-                Actor::Fleet => (
-                    &["fleet"],
-                    Box::new(fleet::session::Player::new(client(), cluster.attached())),
-                ),
-                Actor::Jobs => {
-                    let brokers: Arc<dyn jobs::Brokers> = if self.has(Actor::Fleet) {
-                        cluster.attached::<Fleet>()
-                    } else {
-                        broker_driver()
-                    };
-                    (&["job", "kill-mover"], Box::new(jobs::Operator::new(client(), brokers)))
-                }
-                Actor::Brokers => (&["produce", "break"], Box::new(kafka::Player(broker_driver()))),
-                Actor::Tools => (
-                    &[],
-                    Box::new(kafka::tools::Tool::new(client(), Arc::clone(&broker_driver().site))),
-                ),
-                Actor::Controllers => {
-                    (&["via"], Box::new(takeover::Writer::new(&env, &broker_driver().site)))
-                }
-                _ => return None,
-            })
-        });
-        let inner = Parts(parts.collect());
-        let (cluster, is_retrier) = (cluster.clone(), self.has(Actor::Retriers));
-        Box::new(Storing { inner, client: client(), cluster, is_retrier, place: (number, 0) })
+        let mut client = NewClient::new(number, client, cluster, self.participants());
+        Box::new(Storing {
+            inner: Parts(self.actors.iter().filter_map(|actor| actor.part(&mut client)).collect()),
+            client: client.http(),
+            cluster: cluster.clone(),
+            is_retrier: self.participants().has_retriers,
+            place: (number, 0),
+        })
     }
 
     fn points(&self, exchanges: &[Exchange]) -> Vec<String> {
         let mut points = contract::reached(exchanges);
-        if self.has(Actor::Retriers) {
-            points.extend(retries::points(exchanges));
-        }
+        points.extend(self.actors.iter().flat_map(|actor| actor.points(exchanges)));
         points.into_iter().collect()
     }
 
-    /// The points of an actor are due where no other actor takes its time away.
     fn points_due(&self, seeds: u64) -> Vec<String> {
-        let due = self.actors.iter().flat_map(|actor| match actor {
-            _ if self.has(Actor::Controllers) => Vec::new(),
-            Actor::Clients if self.has_only_clients() => contract::due_in_swarm(seeds),
-            Actor::Retriers => retries::points_due(seeds),
-            Actor::Fleet if !self.has(Actor::Clients) => contract::due_in_fleet(seeds),
-            Actor::Jobs if !self.has(Actor::Upgrader) && !self.has(Actor::Healer) => {
-                jobs::points_due(seeds)
-            }
-            Actor::Tools => kafka::check::protocol::points_due(seeds),
-            _ => Vec::new(),
-        });
-        due.collect()
+        self.actors.iter().flat_map(|actor| actor.points_due(seeds, self.participants())).collect()
     }
 
     fn reaches(&self, _site: Site) -> bool {
-        self.has_only_clients()
-    }
-}
-
-/// The keys of one actor's operations, and its session. An actor without keys takes all others.
-type Part = (&'static [&'static str], Box<dyn Session>);
-
-/// One client. It plays each operation as the actor who owns it.
-struct Parts(Vec<Part>);
-
-impl Session for Parts {
-    fn play<'a>(&'a mut self, operation: &'a Operation) -> Pinned<'a, ()> {
-        let is_named = |part: &Part| part.0.iter().any(|key| operation.request.contains_key(*key));
-        let owner = self.0.iter_mut().max_by_key(|part| (is_named(part), part.0.is_empty()));
-        owner.expect("a scenario has an actor").1.play(operation)
+        self.participants().has_only_clients()
     }
 }

@@ -31,8 +31,8 @@ use yakt_sim_engine::record::exemptions::runs;
 use self::failover::FailoverCheck;
 use self::metrics::Amounts;
 use self::oracle::Oracle;
-use super::actor::Actor;
 use super::exemptions::OBJECTS;
+use super::participants::Participants;
 use super::{Metadata, contract};
 
 pub(crate) mod changes;
@@ -97,8 +97,8 @@ pub(crate) struct MetadataJudge {
 }
 
 impl MetadataJudge {
-    pub(super) fn of(actors: &[Actor]) -> Self {
-        if actors == [Actor::Clients] { Self::default() } else { Self::with_changing_isrs() }
+    pub(super) fn of(participants: Participants) -> Self {
+        if participants.has_only_clients() { Self::default() } else { Self::with_changing_isrs() }
     }
 
     /// The nodes are about to start from a backup, or from an import, that ends at `index`.

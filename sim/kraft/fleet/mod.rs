@@ -34,9 +34,9 @@ use yakt_sim_engine::record::exemptions::runs;
 use self::broker::Disk;
 use self::judge::FleetJudge;
 use self::wire::Key;
-use super::actor::Actor;
 use super::check::with_judge;
 use super::exemptions::FLEET_END;
+use super::participants::Participants;
 
 mod broker;
 mod calls;
@@ -134,19 +134,19 @@ fn directory(number: u32) -> Uuid {
 }
 
 impl Fleet {
-    pub(super) fn begin(cluster: &Cluster, actors: &[Actor]) {
-        let fleet = Arc::new(Self::new(cluster.clone(), actors));
+    pub(super) fn begin(cluster: &Cluster, participants: Participants) {
+        let fleet = Arc::new(Self::new(cluster.clone(), participants));
         (1..=BROKERS).for_each(|id| fleet.start(id));
         cluster.attach(fleet);
     }
 
-    pub(super) async fn end(self: Arc<Self>, actors: &[Actor]) -> Result<(), Violation> {
+    pub(super) async fn end(self: Arc<Self>, participants: Participants) -> Result<(), Violation> {
         let world = self.cluster.world();
         if runs(FLEET_END) {
             super::jobs::finish(self.as_ref()).await?;
             end::check(&self).await?;
             // This check takes several times as long as the rest of the run.
-            if actors.contains(&Actor::Pollers) && world.draw().is_multiple_of(BALANCE_EVERY) {
+            if participants.has_pollers && world.draw().is_multiple_of(BALANCE_EVERY) {
                 end::check_balance(&self).await?;
             }
         }
@@ -154,11 +154,9 @@ impl Fleet {
         Ok(())
     }
 
-    fn new(cluster: Cluster, actors: &[Actor]) -> Self {
-        let [has_pollers, is_mixed] =
-            [Actor::Pollers, Actor::Clients].map(|it| actors.contains(&it));
+    fn new(cluster: Cluster, participants: Participants) -> Self {
         let disk = |id: u32| {
-            let is_poller = has_pollers && id % 2 == 1;
+            let is_poller = participants.has_pollers && id % 2 == 1;
             Arc::new(Mutex::new(Disk { directory: directory(id), is_poller, ..Disk::default() }))
         };
         let disks: Vec<_> = (1..=BROKERS).map(disk).collect();
@@ -166,7 +164,7 @@ impl Fleet {
         with_judge(&cluster, |judge: &mut FleetJudge| judge.departures.disks = shared);
         Self {
             cluster,
-            is_mixed,
+            is_mixed: participants.has_clients,
             disks,
             stops: (1..=BROKERS).map(|_| watch::Sender::new(false)).collect(),
             topics: Mutex::default(),

@@ -20,7 +20,6 @@ use super::link::Link;
 use super::release::Release;
 use super::site::{CLUSTER_ID, Site, host};
 use super::{messages, volumes};
-use crate::actor::Actor;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
 
@@ -104,7 +103,7 @@ impl Broker<'_> {
             port: volumes::PORT,
             protocol: 0,
         };
-        let near = self.site.actors.contains(&Actor::Healer).then_some("near");
+        let near = self.site.participants.has_healer.then_some("near");
         let mut request = BrokerRegistrationRequest {
             broker_id: self.id,
             cluster_id: CLUSTER_ID.to_owned(),

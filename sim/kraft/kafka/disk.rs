@@ -1,12 +1,10 @@
 //! The files and the memory of one broker.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use yakt_cluster::env::rt;
 use yakt_controller::kafka::protocol::records::PartitionRecord;
 use yakt_metadata::Uuid;
-use yakt_sim_engine::check::nanos;
 use yakt_sim_engine::world::env::SimEnv;
 
 use super::capacity::Space;

@@ -11,27 +11,27 @@ use super::kraft;
 use super::release::Release;
 use super::security::{Setup, tls};
 use super::site::{CLUSTER_ID, PORT, listener};
-use crate::actor::Actor;
+use crate::participants::Participants;
 
 pub(crate) struct WithKafka(Hosted<State>, KafkaOptions);
 
 impl WithKafka {
     pub(crate) fn new(
-        actors: &[Actor],
+        participants: Participants,
         mut options: NodeOptions,
         host: impl FnOnce(NodeOptions) -> Hosted<State>,
     ) -> Self {
-        let setup = Setup::of_run(actors);
+        let setup = Setup::of_run(participants);
         let addrs = [&options.raft_addr, &options.http_addr, &listener(options.id)];
         let hosts = addrs.map(|addr| addr.split(':').next().unwrap_or_default().to_owned());
         options.tls = setup.has_tls.then(|| tls(Some("node"), &hosts));
         let mut kafka = KafkaOptions::new(listener(options.id));
-        if actors.contains(&Actor::Controllers) {
-            kafka.shadow.extend(kraft::Setup::of_run(actors).controllers.map(kraft::addr));
+        if participants.has_controllers {
+            kafka.shadow.extend(kraft::Setup::of_run(participants).controllers.map(kraft::addr));
             // The nodes must ask Kafka for its defaults.
             kafka.properties.extend(setup.file().filter(|(name, _)| name != "num.partitions"));
         } else {
-            let release = Release::of_run().filter(|_| !actors.contains(&Actor::Upgrader));
+            let release = Release::of_run().filter(|_| !participants.has_upgrader);
             kafka.cluster_id = CLUSTER_ID.parse().ok();
             kafka.release = release.map(|it| it.name.parse().expect("a known release"));
         }

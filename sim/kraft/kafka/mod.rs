@@ -35,11 +35,10 @@ use yakt_sim_engine::record::Violation;
 use yakt_sim_engine::record::hosts::NODES;
 use yakt_sim_engine::world::runtime::spawn;
 
-use self::broker_driver::BrokerDriver;
-pub(crate) use self::broker_driver::Player;
+pub(crate) use self::broker_driver::{BrokerDriver, Player};
 use self::site::Site;
 use self::takeover::SwitchDriver;
-use super::actor::Actor;
+use super::participants::Participants;
 
 mod answers;
 mod broker;
@@ -91,9 +90,9 @@ pub(super) struct StepDrivers {
 }
 
 impl StepDrivers {
-    pub(super) fn begin(cluster: &Cluster, actors: &'static [Actor]) {
+    pub(super) fn begin(cluster: &Cluster, participants: Participants) {
         let broker_driver =
-            Arc::new(BrokerDriver::new(Arc::new(Site::new(cluster.clone(), actors))));
+            Arc::new(BrokerDriver::new(Arc::new(Site::new(cluster.clone(), participants))));
         drop(spawn(Arc::clone(&broker_driver).supervise()));
         let drivers = Arc::new(Self {
             switches: Arc::new(SwitchDriver::new(Arc::clone(&broker_driver))),

@@ -13,7 +13,7 @@ use yakt_sim_engine::world::rng::{SeededRng, spread};
 
 use super::configs::{ISR_MIN, RETENTION, UNCLEAN};
 use super::site::BROKERS;
-use crate::actor::Actor;
+use crate::participants::Participants;
 
 /// The number of topics that belong to no story.
 pub(super) const TOPICS: u32 = 3;
@@ -206,24 +206,22 @@ pub(crate) fn draw_faults(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Opera
 }
 
 /// The time from which a quorum takes changes.
-pub(super) fn start_millis(actors: &[Actor]) -> u64 {
-    if actors.contains(&Actor::Controllers) { START_MILLIS } else { 0 }
+pub(super) fn start_millis(participants: Participants) -> u64 {
+    if participants.has_controllers { START_MILLIS } else { 0 }
 }
 
 /// Adds the topics that belong to no story, and their changes.
-pub(crate) fn add_topics(schedule: &mut Schedule, actors: &[Actor]) {
+pub(crate) fn add_topics(schedule: &mut Schedule, participants: Participants) {
     let (rng, end) = &mut schedule.planner(0x5702_1e50);
-    schedule.add(start_millis(actors), (0..TOPICS).map(|topic| draw_topic(rng, topic)).collect());
+    schedule
+        .add(start_millis(participants), (0..TOPICS).map(|topic| draw_topic(rng, topic)).collect());
     for _ in 0..*end / 4_000 {
         schedule.add(rng.random_range(0..*end), vec![draw_change(rng)]);
     }
-    if rng.random_ratio(1, 5) && !actors.contains(&Actor::Upgrader) {
-        schedule.add(start_millis(actors) + 1_000, vec![Action::KafkaRule.into()]);
+    if rng.random_ratio(1, 5) && !participants.has_upgrader {
+        schedule.add(start_millis(participants) + 1_000, vec![Action::KafkaRule.into()]);
     }
-    if rng.random_ratio(1, 3)
-        && !actors.contains(&Actor::Controllers)
-        && !actors.contains(&Actor::Upgrader)
-    {
+    if rng.random_ratio(1, 3) && !participants.has_controllers && !participants.has_upgrader {
         schedule.add(2_000, vec![Action::DropEligible.into()]);
     }
 }

@@ -10,7 +10,7 @@ use yakt_cluster::transport::{NODE_UNIT, Pem, TlsMode, TlsOptions};
 use yakt_controller::kafka::KafkaOptions;
 use yakt_controller::kafka::protocol::security::ScramUpsertion;
 
-use crate::actor::Actor;
+use crate::participants::Participants;
 
 /// The user of connections without TLS, such as those of the brokers.
 pub(super) const ANONYMOUS: &str = "User:ANONYMOUS";
@@ -34,20 +34,20 @@ pub(super) struct Setup {
 
 /// The session timeout of brokers. Without Kafka's controllers it is short, so that most faults
 /// outlast it.
-pub(super) fn session_millis(actors: &[Actor]) -> u32 {
-    if actors.contains(&Actor::Controllers) { 9_000 } else { 3_000 }
+pub(super) fn session_millis(participants: Participants) -> u32 {
+    if participants.has_controllers { 9_000 } else { 3_000 }
 }
 
 impl Setup {
     /// A schedule contains the seed, so it keeps its settings when it shrinks.
-    pub(super) fn of_run(actors: &[Actor]) -> Self {
-        let has_controllers = actors.contains(&Actor::Controllers);
+    pub(super) fn of_run(participants: Participants) -> Self {
+        let has_controllers = participants.has_controllers;
         let seed = madsim::runtime::Handle::try_current().map_or(0, |it| it.seed());
         Self {
             allows_without_acl: (seed % 8 != 5).then_some(seed % 4 == 2),
             has_tokens: seed % 11 != 3,
             has_tls: seed % 5 < 3 && !has_controllers,
-            session_millis: session_millis(actors),
+            session_millis: session_millis(participants),
         }
     }
 

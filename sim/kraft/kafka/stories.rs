@@ -13,7 +13,7 @@ use super::plan::{
 };
 use super::security::session_millis;
 use super::site::BROKERS;
-use crate::actor::Actor;
+use crate::participants::Participants;
 
 /// One run in this many has a restore or an import.
 const RESTORE_EVERY: u32 = 2;
@@ -21,12 +21,11 @@ const RESTORE_EVERY: u32 = 2;
 /// The time between the beginnings of two stories, in milliseconds.
 const STORY_MILLIS: std::ops::Range<u64> = 5_000..10_000;
 
-pub(crate) fn add(schedule: &mut Schedule, actors: &[Actor]) {
+pub(crate) fn add(schedule: &mut Schedule, participants: Participants) {
     let (rng, end) = &mut schedule.planner(0x5702_1e51);
-    let has = |actor| actors.contains(&actor);
-    let mut loss = (has(Actor::Rescuer) && rng.random_ratio(1, RESTORE_EVERY))
+    let mut loss = (participants.has_rescuer && rng.random_ratio(1, RESTORE_EVERY))
         .then(|| rng.random_range(0..*end / 2));
-    let (mut at, mut topic) = (start_millis(actors) + 1_000, TOPICS);
+    let (mut at, mut topic) = (start_millis(participants) + 1_000, TOPICS);
     while at + STORY_MILLIS.start < *end {
         let rescue = loss.take_if(|due| *due < at + STORY_MILLIS.start).map(|_| {
             if rng.random_ratio(2, 3) {
@@ -43,9 +42,9 @@ pub(crate) fn add(schedule: &mut Schedule, actors: &[Actor]) {
             _ if rescue == Some(faults::Fault::RestoreBackup) => backup(rng, topic),
             0 | 1 => missed_move(rng, topic, schedule.settings.nodes),
             // Kafka's controller accepts these configs.
-            2 | 3 if !has(Actor::Controllers) => misread_configs(rng, topic),
+            2 | 3 if !participants.has_controllers => misread_configs(rng, topic),
             4 => silent_broker(rng, topic),
-            5 => longer_log(rng, topic, session_millis(actors).into()),
+            5 => longer_log(rng, topic, session_millis(participants).into()),
             6 => moved_folders(rng, topic),
             7 | 8 => power_cut(rng, topic),
             9 | 10 => lowered_minimum(rng, topic),

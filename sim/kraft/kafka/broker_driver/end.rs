@@ -23,15 +23,14 @@ use super::super::image::{DATA, key};
 use super::super::requests;
 use super::super::site::BROKERS;
 use super::{BrokerDriver, RETURN_LIMIT};
-use crate::actor::Actor;
 use crate::jobs;
 
 impl BrokerDriver {
     pub(in super::super) async fn check_end(&self) -> Result<(), Violation> {
-        let upgrades = self.site.actors.contains(&Actor::Upgrader);
+        let upgrades = self.site.participants.has_upgrader;
         self.mend_all();
         // Its own end has jobs and full disks already.
-        let heals = self.site.actors.contains(&Actor::Healer);
+        let heals = self.site.participants.has_healer;
         if heals {
             self.check_healing().await?;
         } else {

@@ -20,7 +20,6 @@ use super::super::requests;
 use super::super::site::BROKERS;
 use super::super::space::{UNIT, size};
 use super::BrokerDriver;
-use crate::actor::Actor;
 use crate::fleet::wire::Key;
 use crate::jobs::{self, Brokers};
 
@@ -54,7 +53,7 @@ impl Brokers for BrokerDriver {
     }
 
     fn has_small_disks(&self) -> bool {
-        self.site.actors.contains(&Actor::Healer)
+        self.site.participants.has_healer
     }
 
     fn is_stocked(&self) -> bool {

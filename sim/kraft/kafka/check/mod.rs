@@ -35,10 +35,10 @@ use super::image::Image;
 use super::kraft::Replica;
 use super::security::{Setup, session_millis};
 use crate::Metadata;
-use crate::actor::Actor;
 use crate::check::BrokerJudge;
 use crate::check::oracle::Oracle;
 use crate::fleet::wire::Key;
+use crate::participants::Participants;
 
 mod elections;
 pub(super) mod epochs;
@@ -85,9 +85,9 @@ pub(crate) struct Judges {
 }
 
 impl Judges {
-    pub(crate) fn new(actors: &[Actor]) -> Self {
+    pub(crate) fn new(participants: Participants) -> Self {
         Self {
-            answers: KafkaJudge::new(Setup::of_run(actors)),
+            answers: KafkaJudge::new(Setup::of_run(participants)),
             ledger: Ledger::default(),
             epochs: Epochs::default(),
             history: History::default(),
@@ -98,7 +98,7 @@ impl Judges {
             is_restored: false,
             disputed: BTreeMap::new(),
             full_isrs: members::FullIsrs::default(),
-            session: Duration::from_millis(session_millis(actors).into()),
+            session: Duration::from_millis(session_millis(participants).into()),
             has_minimum: false,
             disks: Arc::default(),
             has_history: false,

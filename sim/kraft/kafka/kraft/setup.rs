@@ -10,7 +10,7 @@ use yakt_metadata::Uuid;
 use yakt_sim_engine::world::rng::SeededRng;
 
 use super::super::release::{RELEASES, Release};
-use crate::actor::Actor;
+use crate::participants::Participants;
 
 const PORT: u16 = 9093;
 
@@ -53,8 +53,8 @@ pub(crate) struct Setup {
 
 impl Setup {
     /// A schedule contains the seed, so it keeps its settings when it shrinks.
-    pub(crate) fn of_run(actors: &[Actor]) -> Self {
-        let has_controllers = actors.contains(&Actor::Controllers);
+    pub(crate) fn of_run(participants: Participants) -> Self {
+        let has_controllers = participants.has_controllers;
         let seed = madsim::runtime::Handle::try_current().map_or(0, |it| it.seed());
         let mut rng = SeededRng::new(seed ^ 0x4b2a_f700_0000_0000);
         let (first, count) = (rng.random_range(0..3), [1, 3, 3, 3, 5][rng.random_range(0..5)]);
@@ -64,7 +64,7 @@ impl Setup {
             controllers: first..first + if has_controllers { count } else { 0 },
             release: RELEASES[[0, 0, 2, 4, 5][rng.random_range(0..5)]],
             is_dynamic: rng.random(),
-            has_ambushes: actors.contains(&Actor::Switcher),
+            has_ambushes: participants.has_switcher,
             answer_bytes: [300, 2_000, 1 << 20][rng.random_range(0..3)],
         }
     }

@@ -22,9 +22,9 @@ pub(super) use super::kraft::host;
 use super::kraft::{self, Replica};
 use super::release::Release;
 use super::security::Setup;
-use crate::actor::Actor;
 use crate::check::with_judge;
 use crate::exemptions::ONE_LOG;
+use crate::participants::Participants;
 
 mod follower;
 mod replicas;
@@ -42,7 +42,7 @@ pub(super) fn listener(node: NodeId) -> String {
 
 pub(crate) struct Site {
     pub(super) cluster: Cluster,
-    pub(super) actors: &'static [Actor],
+    pub(super) participants: Participants,
     pub(super) setup: kraft::Setup,
     pub(super) security: Setup,
     disks: Arc<[Mutex<Disk>]>,
@@ -55,8 +55,8 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    pub(super) fn new(cluster: Cluster, actors: &'static [Actor]) -> Self {
-        let (setup, security) = (kraft::Setup::of_run(actors), Setup::of_run(actors));
+    pub(super) fn new(cluster: Cluster, participants: Participants) -> Self {
+        let (setup, security) = (kraft::Setup::of_run(participants), Setup::of_run(participants));
         let release =
             if setup.controllers.is_empty() { Release::of_brokers() } else { setup.release };
 
@@ -76,7 +76,7 @@ impl Site {
         let replicas = setup.controllers.clone().chain(1..=BROKERS).map(replica).collect();
         Self {
             cluster,
-            actors,
+            participants,
             setup,
             security,
             disks,

@@ -12,6 +12,7 @@ use yakt_controller::kafka::protocol::records::{
 use super::History;
 use crate::kafka::image::Image;
 use crate::kafka::kraft::{Replica, Role, Setup, endpoint};
+use crate::participants::Participants;
 
 const NODE: i32 = 3_001;
 
@@ -33,7 +34,8 @@ fn voters(ids: &[i32]) -> LogRecord {
 
 /// One of three voters, with uncommitted `records` of epoch 1.
 fn replica(id: i32, records: &[LogRecord]) -> Replica {
-    let mut setup = Setup::of_run(&[crate::actor::Actor::Controllers]);
+    let mut setup =
+        Setup::of_run(Participants { has_controllers: true, ..Participants::default() });
     setup.controllers = 1..4;
     let mut replica = Replica::new(id, setup);
     replica.log.write(1, records);

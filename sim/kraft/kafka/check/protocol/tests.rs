@@ -13,6 +13,7 @@ use yakt_sim_model::kafka::records::same_records;
 
 use super::*;
 use crate::Metadata;
+use crate::participants::Participants;
 
 /// A node without faults, whose commands and answers the test chooses.
 struct History {
@@ -37,8 +38,13 @@ impl History {
     fn new() -> Self {
         let voter = json!({ "node": 1, "id": 3001, "listenerName": "C", "host": "h", "port": "1" });
         let (oracle, state, index, nanos) = Default::default();
-        let mut history =
-            Self { oracle, judge: KafkaJudge::new(Setup::of_run(&[])), state, index, nanos };
+        let mut history = Self {
+            oracle,
+            judge: KafkaJudge::new(Setup::of_run(Participants::default())),
+            state,
+            index,
+            nanos,
+        };
         // No log has a command at index 0.
         history.commit(&Proposed::Tick);
         history.given(Command::Found {
