@@ -142,8 +142,8 @@ fn a_complete_replica_whose_directory_is_back_is_the_only_candidate() {
     }
 }
 
-#[test]
-fn an_unclean_cancel_leaves_the_choice_to_a_comparison() {
+/// A partition moves from brokers 1 and 2 to 3 and 2. Only broker 3 is in sync.
+fn moving_after_an_unclean_election() -> Cluster {
     let mut cluster = Cluster::founded(25, &[1, 2]);
     cluster.set_config(UNCLEAN, "true");
     cluster.reassign("t", Some(&[3, 2])).unwrap();
@@ -151,9 +151,23 @@ fn an_unclean_cancel_leaves_the_choice_to_a_comparison() {
     cluster.stop(&[1]);
     assert!(cluster.install(cluster.choice(3, false)));
     cluster.start(1, Start::Clean);
+    cluster
+}
+
+#[test]
+fn an_unclean_cancel_leaves_the_choice_to_a_comparison() {
+    let mut cluster = moving_after_an_unclean_election();
     cluster.reassign("t", None).unwrap();
     assert_eq!(cluster.claims(), "[] [] []");
     assert_eq!(cluster.vacancy().mandate, Some(Mandate::IntactMember));
+}
+
+#[test]
+fn no_cancel_drops_the_messages_that_only_an_earlier_target_has() {
+    let mut cluster = moving_after_an_unclean_election();
+    cluster.reassign("t", Some(&[1, 2])).unwrap();
+    assert_eq!(cluster.reassign("t", None).unwrap_err(), RejectionCode::InvalidAssignment);
+    assert_eq!(cluster.leader(), Some(3));
 }
 
 #[test]
