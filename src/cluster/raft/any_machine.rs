@@ -86,7 +86,6 @@ where
 pub struct AnyStateMachine<E: Env>(Box<dyn Dynamic<E>>);
 
 impl<E: Env> AnyStateMachine<E> {
-    /// Hides the type of `machine`.
     pub fn new(
         machine: impl RaftStateMachine<TypeConfig<E>, SnapshotData = SnapshotData<E>>,
     ) -> Self {

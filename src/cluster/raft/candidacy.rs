@@ -217,7 +217,6 @@ impl<E: Env> Candidacy<E> {
     }
 }
 
-/// The memberships among `entries`.
 pub(crate) fn memberships(entries: &[LogEntry]) -> impl Iterator<Item = &Members> {
     entries.iter().filter_map(|entry| match &entry.payload {
         EntryPayload::Membership(members) => Some(members),

@@ -21,7 +21,6 @@ impl Counter {
         self.0.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// The number of events.
     #[must_use]
     pub fn events(&self) -> u64 {
         self.0.events.load(Ordering::Relaxed)

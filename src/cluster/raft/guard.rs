@@ -72,7 +72,6 @@ pub struct Guard<E: Env> {
 }
 
 impl<E: Env> Guard<E> {
-    /// The guard of `log`.
     #[must_use]
     pub fn new(log: LogStore<E>, breaches: Breaches) -> Self {
         Self { log, breaches }

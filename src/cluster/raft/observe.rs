@@ -44,7 +44,6 @@ pub enum Step<'a> {
         /// The node's latest vote. If it refused, this vote is for another candidate or another
         /// term.
         vote: Ballot,
-        /// Whether the node granted the request.
         granted: bool,
         /// Whether the request was for a pre-vote, which does not bind the node.
         pre: bool,

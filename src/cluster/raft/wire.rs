@@ -22,17 +22,11 @@ use crate::env::Env;
 
 /// A type that is encoded as another one.
 pub trait Wire: Sized {
-    /// The encoded type.
     type Form: Serialize + DeserializeOwned;
 
-    /// The value to encode.
     fn to_form(&self) -> Self::Form;
 
-    /// The value that `form` describes.
-    ///
-    /// # Errors
-    ///
-    /// The rule of the type that `form` breaks.
+    /// The error is the rule of the type that `form` breaks.
     fn of_form(form: Self::Form) -> Result<Self, String>;
 }
 
@@ -54,7 +48,6 @@ pub(crate) fn deserialize<'de, T: Wire, D: Deserializer<'de>>(from: D) -> Result
     T::of_form(T::Form::deserialize(from)?).map_err(serde::de::Error::custom)
 }
 
-/// A term and an index.
 type IdForm = (Term, u64);
 
 /// A term, a candidate, and whether a majority voted for the candidate. There always is a candidate.
@@ -104,14 +97,12 @@ impl Wire for Members {
     }
 }
 
-/// The form of a [`Payload`].
 #[derive(Debug, Serialize, Deserialize)]
 pub enum PayloadForm {
     /// The first entry of a leader.
     Blank,
     /// A command or a tick.
     Normal(SharedProposal),
-    /// The sets of voters, and all members.
     Membership(MembersForm),
 }
 

@@ -15,9 +15,7 @@ use crate::raft::types::NodeId;
 /// part in a cluster. Only a recovery replaces it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// The cluster that the node belongs to.
     pub cluster: Uuid,
-    /// The node.
     pub node: NodeId,
     /// The directory itself: see [`Peer::directory`](crate::raft::Peer::directory).
     pub directory: Uuid,

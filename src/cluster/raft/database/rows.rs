@@ -307,7 +307,6 @@ pub(crate) fn write_snapshot(
     save_snapshot(database, meta, row_bytes, |rows| rows.push_all(bytes)).map(drop)
 }
 
-/// Finds the saved snapshot.
 pub(super) fn find_snapshot(
     database: &Database,
 ) -> Result<Option<(SnapshotMeta, Saved)>, OpenError> {

@@ -44,7 +44,6 @@ impl Entries {
         self.encoded.len()
     }
 
-    /// The index of the first entry.
     pub(super) fn first_index(&self) -> Option<u64> {
         (self.len() > 0).then_some(self.first)
     }

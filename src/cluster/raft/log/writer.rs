@@ -111,7 +111,6 @@ impl From<Failure> for io::Error {
     }
 }
 
-/// A journal whose files are open.
 type OpenJournal<E> = Journal<OpenFile<<E as Env>::Disk>>;
 
 /// Writes the journal. Clones share the journal. [`close`](Self::close) closes its files.

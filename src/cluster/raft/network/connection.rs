@@ -222,7 +222,6 @@ async fn watch<E: Env>(calls: &Mutex<Calls<E>>) -> Duration {
     }
 }
 
-/// The frames to write.
 struct Writing {
     hello: Vec<u8>,
     queue: mpsc::Receiver<Vec<u8>>,

@@ -71,7 +71,6 @@ impl<E: Env> Health<E> {
         Self { env, moves, peers: Arc::default() }
     }
 
-    /// The record of `peer`.
     #[must_use]
     pub fn peer(&self, peer: NodeId) -> PeerHealth<E> {
         let mut peers = self.peers.lock();

@@ -48,9 +48,7 @@ impl Default for Room {
 /// frame.
 pub(super) type Place = Option<OwnedSemaphorePermit>;
 
-/// A request that arrived.
 pub(super) enum Incoming<E: Env> {
-    /// A request.
     Call(Call<E>, Place),
     /// A stranger sent a request that is too long. Only the request's number was kept.
     TooLong(u64),

@@ -19,19 +19,12 @@ use crate::raft::types::{NodeId, Term};
 /// The node that answers the requests of a connection.
 #[derive(Clone)]
 pub struct Local<E: Env> {
-    /// The node's id.
     pub node: NodeId,
-    /// The id of the node's data directory.
     pub directory: Uuid,
-    /// The id of the node's cluster.
     pub cluster: Uuid,
-    /// When the node last received an append.
     pub heard: LeaderHeard<E>,
-    /// The node's handle for Raft.
     pub raft: Raft<E>,
-    /// Checks the messages of leaders before Raft receives them.
     pub guard: Guard<E>,
-    /// Decides whether the node may stand for election.
     pub candidacy: Candidacy<E>,
     pub(crate) election: Arc<Election<E>>,
     /// Receives the node's votes. `None` in production.

@@ -54,7 +54,6 @@ impl Hello {
 pub struct Call<E: Env> {
     /// Chosen by the caller, unique on its connection. The answer has the same number.
     pub number: u64,
-    /// The request.
     pub request: Request<E>,
 }
 
@@ -62,19 +61,15 @@ pub struct Call<E: Env> {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(bound = "")]
 pub struct Return<E: Env> {
-    /// The number of the request.
     pub number: u64,
-    /// The answer.
     pub response: Response<E>,
 }
 
-/// A request.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(bound = "")]
 pub enum Request<E: Env> {
     /// Appends entries to the log, or confirms the leadership (Raft §5.3).
     Append {
-        /// openraft's request.
         #[serde(with = "wire")]
         request: AppendEntriesRequest<TypeConfig<E>>,
         /// The last entry that the receiving node has acknowledged to this leader in this term. If
@@ -91,13 +86,10 @@ pub enum Request<E: Env> {
     TransferLeader(#[serde(with = "wire")] TransferLeaderRequest<TypeConfig<E>>),
     /// Starts a snapshot of `bytes` bytes; [`SnapshotChunk`](Self::SnapshotChunk)s follow.
     SnapshotBegin {
-        /// The ballot of the leader that sends the snapshot.
         #[serde(with = "wire")]
         vote: Ballot,
-        /// The description of the snapshot.
         #[serde(with = "wire")]
         meta: Box<SnapshotMeta>,
-        /// The size of the snapshot.
         bytes: u64,
     },
     /// The next bytes of the snapshot. The last chunk is answered after the snapshot is installed.
@@ -107,7 +99,6 @@ pub enum Request<E: Env> {
     Propose {
         /// The encoded command; `None` for a tick.
         command: Option<Bytes>,
-        /// See [`IdempotencyKey`].
         key: Option<IdempotencyKey>,
     },
     /// Asks the leader for a read index (Raft dissertation §6.4).
@@ -115,11 +106,9 @@ pub enum Request<E: Env> {
     /// Asks for the id of the cluster. A caller without a cluster may send only `Identify` and
     /// `Join`.
     Identify,
-    /// Asks to make the caller a voter, or to record its new addresses.
+    /// Asks to make the caller, `node`, a voter, or to record its new addresses.
     Join {
-        /// The caller.
         node: NodeId,
-        /// Its addresses and its data directory.
         peer: Peer,
         /// Whether a member has already forwarded this request. A request is forwarded only once.
         /// Otherwise, two members would pass it back and forth forever if each took the other for
@@ -127,25 +116,12 @@ pub enum Request<E: Env> {
         passed_on: bool,
     },
     /// Asks for the committed addresses of the member with this data directory.
-    Member {
-        /// The node.
-        node: NodeId,
-        /// Its data directory.
-        directory: Uuid,
-    },
+    Member { node: NodeId, directory: Uuid },
     /// Asks to remove the member with this data directory. A repeated request does not remove a
     /// successor with the same id, because the successor has another directory.
-    Remove {
-        /// The node.
-        node: NodeId,
-        /// Its data directory.
-        directory: Uuid,
-    },
+    Remove { node: NodeId, directory: Uuid },
     /// Asks the leader to hand over its leadership to another node (Raft dissertation §3.10).
-    HandOver {
-        /// The new leader.
-        to: NodeId,
-    },
+    HandOver { to: NodeId },
     /// Asks a voter whether this ballot is still its latest vote (Raft dissertation §6.4).
     ConfirmLeader(#[serde(with = "wire")] Ballot),
     /// Asks for the id of the process. Only this id distinguishes two processes on copies of one
@@ -153,18 +129,10 @@ pub enum Request<E: Env> {
     Instance,
     /// Tells a node that another process, at `addr`, runs on a copy of its data directory. The
     /// cluster has refused that process.
-    Copied {
-        /// The Raft address of that process.
-        addr: String,
-    },
+    Copied { addr: String },
     /// Asks a member to connect to another node, and to return the id of the process that answers
     /// there.
-    Reach {
-        /// The expected node.
-        node: NodeId,
-        /// Its Raft address and its data directory.
-        peer: Peer,
-    },
+    Reach { node: NodeId, peer: Peer },
     /// A request to the service that runs on the leader: see [`crate::node::LeaderService`].
     Service(Bytes),
     /// Asks the leader to activate this version. Format 5.
@@ -172,20 +140,15 @@ pub enum Request<E: Env> {
     /// Asks a member for the faults and the results of its machine. Format 6.
     MachineReport,
     /// Asks the leader to skip an entry at which all machines have panicked. Format 6.
-    Skip {
-        /// The entry.
-        index: u64,
-    },
+    Skip { index: u64 },
     /// Asks a member for its view of an effect that the leader is about to run. Format 7.
     Effect {
         /// The member first applies the log up to this index.
         applied: u64,
-        /// The id of the effect.
         id: Bytes,
     },
 }
 
-/// An answer.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(bound = "")]
 pub enum Response<E: Env> {

@@ -148,7 +148,6 @@ impl<E: Env> Names<E> {
         self.options.stretch(limit)
     }
 
-    /// The environment in which names are resolved.
     #[must_use]
     pub fn env(&self) -> &E {
         &self.env

@@ -56,7 +56,6 @@ struct Control<E: Env> {
 }
 
 impl<E: Env> Network<E> {
-    /// The network of node `id` of `cluster`.
     #[must_use]
     pub fn new(
         names: Names<E>,
@@ -122,7 +121,6 @@ impl<E: Env> Network<E> {
         self.moves.actual(node, peer)
     }
 
-    /// The record of the peers that answer and those that do not.
     #[must_use]
     pub fn health(&self) -> &Health<E> {
         &self.health

@@ -179,7 +179,6 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
         (machine, applied_states, snapshot_due)
     }
 
-    /// This state machine, with its measurements going to `timings`.
     pub(crate) fn measured(self, timings: Timings) -> Self {
         Self { timings, ..self }
     }

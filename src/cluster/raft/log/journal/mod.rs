@@ -81,7 +81,6 @@ pub(super) fn file_name(n: usize) -> String {
     format!("yakt.log.{n}")
 }
 
-/// An open journal.
 pub(super) struct Journal<D> {
     env: JournalEnv<D>,
     secret: Secret,

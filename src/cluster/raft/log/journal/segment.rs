@@ -17,7 +17,6 @@ const GROWTH_BYTES: usize = 256 << 10;
 #[derive(Debug)]
 pub(super) struct Segment<D> {
     disk: D,
-    /// The file's length.
     length: u64,
     /// The offset of the next record.
     pub(super) used: u64,
