@@ -148,7 +148,7 @@ impl History {
         }
         let before = self.current.map_or(0, |current| current.id.0);
         // The hash includes `last`. Without it, two states with different last commands in the
-        // previous epoch had the same history id (found by simulation: swarm, seed 8400001156).
+        // previous epoch would have the same history id.
         let words = [before, last.micros(), self.term, stamp.micros()];
         let bytes: Vec<u8> = words.into_iter().flat_map(u64::to_le_bytes).collect();
         let begun = Current { id: HistoryId(xxh3_64(&bytes)), term: self.term, first: stamp };

@@ -2,8 +2,7 @@
 //!
 //! A node uses this list to check that a snapshot includes the node's last applied entry. The
 //! [`history`](super::history) is not enough, because it describes only commands. It omits
-//! membership changes and the blank entry of a new leader. (Found by simulation: swarm, seed
-//! 122500003114.)
+//! membership changes and the blank entry of a new leader.
 
 use std::sync::Arc;
 

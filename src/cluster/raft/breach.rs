@@ -45,7 +45,7 @@ impl std::fmt::Display for Remedy {
 #[non_exhaustive]
 pub enum Breach {
     /// A term has two leaders. Raft elects at most one (§5.2), so a majority must have been
-    /// restored from older directories and reused the term. (Found by simulation: swarm, seed 16.)
+    /// restored from older directories and reused the term.
     #[error(
         "node {theirs} leads term {term}, in which this node followed node {ours}: two histories of one cluster. {KEEP}"
     )]

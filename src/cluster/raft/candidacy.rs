@@ -8,8 +8,7 @@
 //! 2. The new node acts as that voter. It wins an election without any other vote, and overwrites
 //!    committed entries.
 //!
-//! The new node could also vote in a term in which the old directory has already voted. (Found by
-//! simulation: swarm, seed 720000434.)
+//! The new node could also vote in a term in which the old directory has already voted.
 //!
 //! A node therefore stands for election only if the last membership in its log contains it as a
 //! voter with its own directory. If no voter in that membership has the node's id, the last
@@ -25,8 +24,7 @@
 //! - A node starts *in doubt*: another process may run on a copy of its directory. In doubt, the
 //!   node neither stands for election nor votes, because two processes with one identity could cast
 //!   two votes in one term. The node also acknowledges no entries, because a leader would count
-//!   them as stored on the member's disk. (Found by simulation: swarm, seed 8400000320.)
-//!   [`Candidacy::clear_doubt`] ends the doubt.
+//!   them as stored on the member's disk. [`Candidacy::clear_doubt`] ends the doubt.
 
 use std::future::Future;
 use std::sync::Arc;

@@ -146,9 +146,8 @@ fn forget_unfinished_creation(
 ///    it is not on the disk. The node then purges the log entries that the snapshot covers.
 /// 3. The power fails. The snapshot is gone, or half a commit has damaged the file.
 ///
-/// (Found by simulation when the database still contained the log: swarm, seed 2117.) A power loss
-/// during this function leaves a mixture of the cached and the stored bytes. The failed commit
-/// itself may leave the same mixture, and redb recovers from it.
+/// A power loss during this function leaves a mixture of the cached and the stored bytes. The
+/// failed commit itself may leave the same mixture, and redb recovers from it.
 fn rewrite(disk: &impl StorageBackend) -> io::Result<()> {
     let length = disk.len()?;
     let step =

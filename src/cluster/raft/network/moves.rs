@@ -7,8 +7,8 @@
 //! - The member's addresses in the membership change.
 //! - The member answers at its recorded address.
 //! - A call to the new address fails. The member may not have moved at all: a process on a copy of
-//!   its directory may have answered at the new address, and then stopped (found by simulation:
-//!   swarm, seed 167). If the member has really moved, it asks again.
+//!   its directory may have answered at the new address, and then stopped. If the member has really
+//!   moved, it asks again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

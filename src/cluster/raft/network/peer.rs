@@ -255,7 +255,7 @@ impl<E: Env> PeerClient<E> {
     /// Waits for `answer`, and sends a probe, a small request, on the same connection every
     /// [`PROBE_INTERVAL`]. Installing a snapshot may take a long time. If the peer loses power and
     /// restarts meanwhile, it resets the connection only when it receives a message. Without
-    /// probes, the leader would wait until `limit`. (Found by simulation: swarm, seed 2000128.)
+    /// probes, the leader would wait until `limit`.
     async fn with_probes<T: Send>(
         &self,
         answer: impl Future<Output = T> + Send,

@@ -10,20 +10,19 @@ use tokio::task::unconstrained;
 /// results in order. The futures also start in order: each one is polled once before the next one
 /// is created.
 ///
-/// [`buffered`](StreamExt::buffered) alone orders only the results. In a former version, this
-/// caused a failure in openraft:
+/// [`buffered`](StreamExt::buffered) alone orders only the results. That is not enough for openraft:
 ///
-/// 1. A leader sent two appends, one after the other. The receiving task had used up tokio's
-///    cooperative scheduling budget for its turn, so neither append entered Raft's queue.
-/// 2. In the next turn, the second append was tried first, because tokio wakes the last waiter
+/// 1. A leader sends two appends, one after the other. The receiving task has used up tokio's
+///    cooperative scheduling budget for its turn, so neither append enters Raft's queue.
+/// 2. In the next turn, the second append is tried first, because tokio wakes the last waiter
 ///    first.
-/// 3. Raft refused the second append, because the entry before it was missing, and accepted the
+/// 3. Raft refuses the second append, because the entry before it is missing, and accepts the
 ///    first.
-/// 4. The leader received the answers in order. The first one reported an entry as durable, and the
-///    second one reported the same entry as missing. With debug assertions, openraft panicked
-///    ("follower log reversion is not allowed"). Without them, it sent all appends in flight again.
+/// 4. The leader receives the answers in order. The first one reports an entry as durable, and the
+///    second one reports the same entry as missing. With debug assertions, openraft panics
+///    ("follower log reversion is not allowed"). Without them, it sends all appends in flight again.
 ///
-/// Now each piece of work starts outside of tokio's budget, before the next item is read. An append
+/// So each piece of work starts outside of tokio's budget, before the next item is read. An append
 /// could still be delayed if Raft's queue were full. But that queue holds 65,536 messages, and
 /// fewer calls are in flight.
 pub(super) fn in_order<T, F: Future>(

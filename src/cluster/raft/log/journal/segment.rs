@@ -117,8 +117,8 @@ impl<D: StorageBackend> Segment<D> {
     ///    on the disk, and a leader counts them as stored.
     /// 3. The power fails, and the entries are gone.
     ///
-    /// (Found by simulation: swarm, seed 2117.) Only the last record can be affected, because each
-    /// record is synced before the next one is written.
+    /// Only the last record can be affected, because each record is synced before the next one is
+    /// written.
     pub(super) fn resume(&mut self, scanned: &Scanned) -> io::Result<()> {
         let [.., begin, end] = scanned.offsets[..] else { return Ok(()) };
         self.used = end as u64;
