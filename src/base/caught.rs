@@ -87,13 +87,11 @@ pub fn note_place(panic: &std::panic::PanicHookInfo<'_>) {
 }
 
 /// Whether a panic of the current thread would be caught by [`catch_panic`].
-#[must_use]
 pub fn panics_are_caught() -> bool {
     DEPTH.get() > 0
 }
 
 /// The message of a panic, from its payload.
-#[must_use]
 pub fn panic_message(payload: &(dyn Any + Send)) -> &str {
     let text = payload.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| payload.downcast_ref::<&str>().copied()).unwrap_or("a panic without a message")

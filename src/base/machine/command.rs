@@ -201,7 +201,6 @@ impl<M: Machine> Instruction<M> {
 
 impl Source {
     /// `command` with [`Label::Caller`] and this source in front.
-    #[doc(hidden)]
     pub fn label(&self, command: &[u8]) -> Bytes {
         [&codec::encode_as(LABELLED, &(Label::Caller, self)), command].concat().into()
     }

@@ -4,7 +4,6 @@ use super::Version;
 
 /// The oldest version under which a machine takes commands. A cluster with older data replays it,
 /// and then activates this version by itself. Such a cluster also activates later versions.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Floor {
     /// The oldest version that is served.

@@ -65,7 +65,6 @@ pub struct IdempotencyKey {
 
 /// The sender of a command, as far as its key is concerned.
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
 pub struct Applicant<'a> {
     /// `None` if the node has not checked the caller. All keys then match.
     pub name: Option<&'a str>,

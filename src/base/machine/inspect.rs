@@ -16,14 +16,10 @@ pub trait Inspect: Any + Send + Sync {
     fn digest(&self) -> u64;
 
     /// See [`Replicated::active_version`].
-    fn active_version(&self) -> Version {
-        Version::FIRST
-    }
+    fn active_version(&self) -> Version;
 
     /// The nodes that have shown a loss of committed entries, and that no operator has dismissed.
-    fn loss_witnesses(&self) -> Vec<u64> {
-        Vec::new()
-    }
+    fn loss_witnesses(&self) -> Vec<u64>;
 
     /// See [`Machine::object_count`].
     fn object_count(&self) -> usize;

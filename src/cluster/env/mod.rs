@@ -46,7 +46,6 @@
 //! ```
 
 use std::fmt::{Debug, Display};
-use std::future::Future;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -251,7 +250,6 @@ pub trait Worker: Send + Sync + 'static {
 /// A worker for environments without threads. Each piece of work is a task, and does not wait for
 /// others.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct TaskWorker<E>(pub E);
 
 impl<E: Env> Worker for TaskWorker<E> {
@@ -267,7 +265,6 @@ impl<E: Env> Worker for TaskWorker<E> {
 
 /// Short forms for the runtime of an [`Env`].
 pub mod rt {
-    use std::future::Future;
     use std::io;
     use std::pin::Pin;
     use std::time::Duration;

@@ -3,7 +3,6 @@
 #![expect(clippy::disallowed_methods, reason = "this is the only module that may call the system")]
 
 use std::fs::{self, OpenOptions};
-use std::future::Future;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;

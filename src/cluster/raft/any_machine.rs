@@ -5,7 +5,6 @@
 //! Raft uses one type for all machines, which wraps a trait object. This costs one dynamic call per
 //! batch of entries.
 
-use std::fmt;
 use std::io;
 use std::pin::Pin;
 
@@ -90,12 +89,6 @@ impl<E: Env> AnyStateMachine<E> {
         machine: impl RaftStateMachine<TypeConfig<E>, SnapshotData = SnapshotData<E>>,
     ) -> Self {
         Self(Box::new(machine))
-    }
-}
-
-impl<E: Env> fmt::Debug for AnyStateMachine<E> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AnyStateMachine").finish_non_exhaustive()
     }
 }
 

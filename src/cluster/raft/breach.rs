@@ -175,7 +175,6 @@ impl Breaches {
     }
 
     /// The first breach, if there was one.
-    #[must_use]
     pub fn first(&self) -> Option<Breach> {
         self.own.borrow().clone()
     }

@@ -26,7 +26,6 @@
 //!   two votes in one term. The node also acknowledges no entries, because a leader would count
 //!   them as stored on the member's disk. [`Candidacy::clear_doubt`] ends the doubt.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -82,7 +81,6 @@ fn standing(members: &Members, node: NodeId, directory: Uuid) -> Standing {
 
 impl<E: Env> Candidacy<E> {
     /// The candidacy of `node` with its data directory. The node starts in doubt.
-    #[must_use]
     pub fn new(raft: Raft<E>, node: NodeId, directory: Uuid) -> Self {
         let in_doubt = Arc::new(watch::Sender::new(true));
         Self { raft, node, directory, held: Arc::default(), in_doubt }
@@ -90,7 +88,6 @@ impl<E: Env> Candidacy<E> {
 
     /// Whether another process may run on a copy of this node's directory. If so, the node must not
     /// vote.
-    #[must_use]
     pub fn is_in_doubt(&self) -> bool {
         *self.in_doubt.borrow()
     }

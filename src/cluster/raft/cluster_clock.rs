@@ -26,7 +26,6 @@ pub struct ClusterClock<I> {
 
 impl<I: Instant> ClusterClock<I> {
     /// A clock that shows `stamp` at `now`.
-    #[must_use]
     pub(crate) fn new(stamp: Timestamp, now: I) -> Self {
         Self { stamp, at: now }
     }

@@ -21,13 +21,11 @@ impl Counter {
         self.0.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    #[must_use]
     pub fn events(&self) -> u64 {
         self.0.events.load(Ordering::Relaxed)
     }
 
     /// The bytes of all events together.
-    #[must_use]
     pub fn bytes(&self) -> u64 {
         self.0.bytes.load(Ordering::Relaxed)
     }

@@ -65,14 +65,13 @@ use super::types::{Ballot, EntryId, LogEntry, SnapshotMeta, TermIndex, TypeConfi
 use crate::env::Env;
 
 /// Checks the messages of leaders before Raft receives them. Clones share one log.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Guard<E: Env> {
     log: LogStore<E>,
     breaches: Breaches,
 }
 
 impl<E: Env> Guard<E> {
-    #[must_use]
     pub fn new(log: LogStore<E>, breaches: Breaches) -> Self {
         Self { log, breaches }
     }

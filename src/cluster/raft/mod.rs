@@ -63,6 +63,7 @@ mod timings;
 mod types;
 pub mod wire;
 
+pub(crate) use any_machine::{AnyStateMachine, Raft};
 pub use breach::Breach;
 pub use cluster_clock::ClusterClock;
 pub(crate) use counter::Counter;
@@ -72,15 +73,7 @@ pub use state_machine::AppliedState;
 pub use storage::{CLAIMED_NAME, OpenError};
 pub(crate) use timings::Timings;
 pub(crate) use types::JointEdit;
-pub use types::{NodeId, Peer, Term, TermIndex, proposal_of};
-
-pub use openraft_types::*;
-
-/// These types depend on the version of openraft.
-mod openraft_types {
-    pub(crate) use super::any_machine::{AnyStateMachine, Raft};
-    pub use super::types::{
-        Ballot, EntryId, Leader, LogEntry, Membership, Payload, Reply, SharedProposal,
-        SnapshotMeta, TypeConfig,
-    };
-}
+pub use types::{
+    Ballot, EntryId, Leader, LogEntry, Membership, NodeId, Payload, Peer, Reply, SharedProposal,
+    SnapshotMeta, Term, TermIndex, TypeConfig, proposal_of,
+};

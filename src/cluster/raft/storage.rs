@@ -31,7 +31,6 @@ use super::types::{EntryId, NodeId};
 use crate::env::{Env, rt};
 
 /// An open data directory.
-#[derive(Debug)]
 pub struct Store<E: Env> {
     env: E,
     database: Arc<Database>,
@@ -84,7 +83,6 @@ impl<E: Env> Store<E> {
     }
 
     /// The node that the directory belongs to, or `None` for a new directory.
-    #[must_use]
     pub fn identity(&self) -> Option<Identity> {
         self.identity
     }

@@ -41,15 +41,9 @@ pub(crate) use self::certificate::Untrusted;
 pub use self::certificate::{Certificate, NODE_UNIT};
 use self::revocations::CertificateId;
 use self::rewound::Rewound;
-#[cfg(feature = "tls")]
-pub use self::tls::Pem;
 pub use self::tls::TlsOptions;
 #[cfg(feature = "tls")]
-pub use self::tls::pem::BEGIN;
-#[cfg(feature = "tls")]
-pub use self::tls::pem_text;
-#[cfg(feature = "tls")]
-pub use self::tls::read_pem;
+pub use self::tls::{Pem, pem::BEGIN, pem_text, read_pem};
 use self::tls::{Presented, Tls};
 pub use self::wire::Wire;
 
@@ -74,8 +68,6 @@ pub enum TlsMode {
 
 /// The way in which a listener treats a certificate that is not valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-#[doc(hidden)]
 pub enum Scrutiny {
     /// The handshake succeeds, and the listener asks [`Caller::certificate`] for each request.
     PerRequest,
@@ -96,7 +88,6 @@ pub struct JavaRules {
 
 /// The other end of an accepted connection. An HTTP request has it as an extension.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct Caller {
     address: Arc<str>,
     is_encrypted: bool,
@@ -126,7 +117,6 @@ impl Caller {
 
 /// The TLS settings of one node or client. Clones share them.
 #[derive(Clone, Debug, Default)]
-#[doc(hidden)]
 pub struct Transport(Option<Arc<Tls>>);
 
 impl Transport {
@@ -241,7 +231,6 @@ impl Transport {
     /// # Errors
     ///
     /// When the handshake fails, or takes longer than `limit`.
-    #[doc(hidden)]
     pub async fn accept<E: Env, S: Stream>(
         &self,
         stream: S,
@@ -280,7 +269,6 @@ impl Transport {
     /// Connects to `addr`, a `HOST:PORT`, with the certificates that are in the files now. The
     /// caller needs its own deadline.
     #[expect(clippy::manual_async_fn, reason = "callers cannot prove `Send` for every `Env`")]
-    #[doc(hidden)]
     pub fn dial<E: Env>(
         &self,
         env: &E,

@@ -1,6 +1,5 @@
 //! The bytes of a snapshot, from a peer or from the database.
 
-use std::fmt::{self, Debug};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -59,12 +58,6 @@ impl<E: Env> Rest<E> {
 
     fn is_empty(&self) -> bool {
         self.next == self.saved.rows().end
-    }
-}
-
-impl<E: Env> Debug for SnapshotData<E> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SnapshotData").field("len", &self.len).finish_non_exhaustive()
     }
 }
 

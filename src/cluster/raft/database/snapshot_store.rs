@@ -51,7 +51,6 @@ impl<E: Env> SnapshotStore<E> {
         Self { is_urgent: true, ..self.clone() }
     }
 
-    #[must_use]
     pub fn env(&self) -> &E {
         &self.env
     }

@@ -13,7 +13,6 @@ use crate::raft::open_files::OpenFile;
 use crate::raft::types::EntryId;
 
 /// A log that was read from the disk.
-#[derive(Debug)]
 pub(crate) struct OpenLog<E: Env> {
     journal: Journal<OpenFile<E::Disk>>,
     replay: Replay,

@@ -29,7 +29,6 @@ use crate::raft::wire;
 ///
 /// Entries are in memory before they are on the disk. openraft counts an entry towards a quorum
 /// only after the writer has reported it as durable.
-#[derive(Debug)]
 struct Cached {
     vote: Option<Ballot>,
     committed: Option<EntryId>,
@@ -56,12 +55,6 @@ pub struct LogStore<E: Env> {
     health: Arc<MachineHealth>,
 }
 
-impl<E: Env> Debug for LogStore<E> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("LogStore").field("last", &self.cached().last()).finish_non_exhaustive()
-    }
-}
-
 impl<E: Env> LogStore<E> {
     pub(super) fn new(replay: Replay, writer: Writer<E>, observer: Option<Observer>) -> Self {
         let Replay { head: Head { vote, committed, purged, next: _ }, entries, results } = replay;
@@ -75,7 +68,6 @@ impl<E: Env> LogStore<E> {
 
     /// Counts the entries that were read from the disk at the start, and those that were appended
     /// since.
-    #[must_use]
     pub fn appended(&self) -> &Counter {
         &self.appended
     }
@@ -88,14 +80,12 @@ impl<E: Env> LogStore<E> {
     }
 
     /// The writer, which a stopping node closes.
-    #[must_use]
     pub fn writer(&self) -> &Writer<E> {
         &self.writer
     }
 
     /// Collects the safety violations that stop this node. The guard and the state machine also
     /// report here.
-    #[must_use]
     pub fn breaches(&self) -> &Breaches {
         &self.breaches
     }
@@ -110,13 +100,11 @@ impl<E: Env> LogStore<E> {
     }
 
     /// The vote on stable storage.
-    #[must_use]
     pub fn vote(&self) -> Option<Ballot> {
         self.cached().vote
     }
 
     /// The last entry that this node knows to be committed. The node may have applied it.
-    #[must_use]
     pub fn committed(&self) -> Option<EntryId> {
         let cached = self.cached();
         cached.committed.max(cached.purged)

@@ -149,12 +149,6 @@ enum Disk<E: Env> {
     Failed(Failure),
 }
 
-impl<E: Env> std::fmt::Debug for Writer<E> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Writer")
-    }
-}
-
 impl<E: Env> Writer<E> {
     pub(super) fn new(
         worker: E::Worker,
@@ -176,7 +170,6 @@ impl<E: Env> Writer<E> {
     }
 
     /// Counts the written records. Each record takes one sync.
-    #[must_use]
     pub fn written_records(&self) -> &Counter {
         &self.0.written
     }

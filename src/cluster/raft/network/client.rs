@@ -1,7 +1,6 @@
 //! A [`Channel`] to one peer: opens a connection when a call needs one.
 
 use std::fmt;
-use std::future::Future;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,15 +56,8 @@ fn timed_out(limit: Duration) -> Failure {
     Failure::new(io::ErrorKind::TimedOut, format!("no connection in {limit:?}"))
 }
 
-impl<E: Env> fmt::Debug for Channel<E> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Channel").field(&self.target).finish()
-    }
-}
-
 impl<E: Env> Channel<E> {
     /// A channel to `target`. Nothing is opened yet.
-    #[must_use]
     pub fn new(names: Names<E>, target: Target) -> Self {
         Self {
             connect_deadline: names.stretch(CONNECT_DEADLINE),
@@ -227,7 +219,6 @@ impl<E: Env> Channel<E> {
     }
 
     /// The number of calls that wait for an answer. `None` without a connection.
-    #[must_use]
     pub fn waiting(&self) -> Option<usize> {
         self.slot.lock().clone()?.waiting()
     }

@@ -25,7 +25,6 @@ const WRITE_BYTES_MAX: usize = 256 << 10;
 
 /// Why a call has no answer.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum CallError {
     /// There was no connection, so the peer did not receive the request.
     #[error("not connected: {0}")]

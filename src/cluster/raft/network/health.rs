@@ -66,12 +66,10 @@ pub struct Health<E: Env> {
 
 impl<E: Env> Health<E> {
     /// Every peer counts as reachable until a call fails.
-    #[must_use]
     pub fn new(env: E, moves: Moves) -> Self {
         Self { env, moves, peers: Arc::default() }
     }
 
-    #[must_use]
     pub fn peer(&self, peer: NodeId) -> PeerHealth<E> {
         let mut peers = self.peers.lock();
         let record = peers.entry(peer).or_insert_with(|| PeerHealth {
@@ -84,7 +82,6 @@ impl<E: Env> Health<E> {
     }
 
     /// The state of `peer`, if it is unreachable.
-    #[must_use]
     pub fn unreachable(&self, peer: NodeId) -> Option<Unreachable> {
         let peers = self.peers.lock();
         peers.get(&peer)?.unreachable()
@@ -190,7 +187,6 @@ impl<E: Env> PeerHealth<E> {
     }
 
     /// The peer's state, if it is unreachable.
-    #[must_use]
     pub fn unreachable(&self) -> Option<Unreachable> {
         let record = self.shared.record.lock();
         let outage = record.outage.as_ref()?;

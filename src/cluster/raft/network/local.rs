@@ -69,7 +69,6 @@ impl<E: Env> LeaderHeard<E> {
 
     /// When the last append from the leader of `term` arrived. `None` if no such append arrived, or
     /// if the leader of a later term has sent one.
-    #[must_use]
     pub fn of(&self, term: Term) -> Option<rt::Instant<E>> {
         let heard = *self.0.lock();
         heard.filter(|(of, _)| *of == term).map(|(_, at)| at)

@@ -41,7 +41,6 @@ pub struct Hello {
 impl Hello {
     /// The caller's cluster, if it is not `cluster` and the caller expects `node` here. In this
     /// case, the other cluster has a member with the same id and address.
-    #[must_use]
     pub fn expects_elsewhere(&self, node: NodeId, cluster: Uuid) -> Option<Uuid> {
         let expected = self.cluster.filter(|caller| *caller != cluster)?;
         self.to.is_some_and(|(to, _)| to == node).then_some(expected)
@@ -276,7 +275,6 @@ impl<E: Env> Request<E> {
     }
 
     /// The name of this kind of request, for observers.
-    #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Append { request, .. } if request.entries.is_empty() => "heartbeat",

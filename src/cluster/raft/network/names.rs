@@ -49,12 +49,6 @@ pub struct Names<E: Env> {
     known: Arc<Mutex<Known<E>>>,
 }
 
-impl<E: Env> std::fmt::Debug for Names<E> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Names").finish_non_exhaustive()
-    }
-}
-
 struct Known<E: Env> {
     names: BTreeMap<String, Name<E>>,
     /// A logical clock that advances on every use of a name. It serves to find the least recently
@@ -130,7 +124,6 @@ impl<E: Env> Name<E> {
 
 impl<E: Env> Names<E> {
     /// A resolver that remembers no addresses yet.
-    #[must_use]
     pub fn new(env: E) -> Self {
         let known = Known { names: BTreeMap::new(), uses: 0 };
         let (transport, options) = Default::default();
@@ -148,7 +141,6 @@ impl<E: Env> Names<E> {
         self.options.stretch(limit)
     }
 
-    #[must_use]
     pub fn env(&self) -> &E {
         &self.env
     }

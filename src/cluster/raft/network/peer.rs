@@ -1,6 +1,5 @@
 //! openraft's client for one peer.
 
-use std::future::Future;
 use std::io;
 use std::time::Duration;
 

@@ -56,7 +56,6 @@ struct Control<E: Env> {
 }
 
 impl<E: Env> Network<E> {
-    #[must_use]
     pub fn new(
         names: Names<E>,
         log: LogStore<E>,
@@ -116,18 +115,15 @@ impl<E: Env> Network<E> {
     }
 
     /// The addresses at which this node calls `node`. `peer` has the addresses in the membership.
-    #[must_use]
     pub fn actual(&self, node: NodeId, peer: &Peer) -> Peer {
         self.moves.actual(node, peer)
     }
 
-    #[must_use]
     pub fn health(&self) -> &Health<E> {
         &self.health
     }
 
     /// Counts the frames to peers: requests and answers.
-    #[must_use]
     pub fn sent(&self) -> &Counter {
         &self.sent
     }

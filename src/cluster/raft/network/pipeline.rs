@@ -1,6 +1,6 @@
 //! Starts work in order, and continues it concurrently.
 
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::task::Poll;
 
 use futures_util::{Stream, StreamExt, future};

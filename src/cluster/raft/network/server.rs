@@ -10,7 +10,6 @@
 //! cluster, and then a *member*. Strangers take about 1 MiB of this memory (see `inbox`). A
 //! snapshot in transfer takes additional memory (see `receiving`).
 
-use std::future::Future;
 use std::io;
 use std::sync::Arc;
 

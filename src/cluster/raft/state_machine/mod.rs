@@ -133,16 +133,9 @@ pub(crate) struct StateMachine<E: Env, M: Machine> {
     timings: Timings,
 }
 
-impl<E: Env, M: Machine> std::fmt::Debug for StateMachine<E, M> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("StateMachine").field("next", &self.next()).finish_non_exhaustive()
-    }
-}
-
 impl<E: Env, M: Machine> StateMachine<E, M> {
     /// Returns an empty state machine, the states that it will publish, and a signal for each due
     /// snapshot.
-    #[must_use]
     pub(crate) fn new(
         snapshots: SnapshotStore<E>,
         supported: Versions,
@@ -204,7 +197,6 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
     }
 
     /// Receives the reason if this program cannot read an entry or a snapshot.
-    #[must_use]
     pub(crate) fn incompatible(&self) -> Arc<OnceLock<Incompatible>> {
         Arc::clone(&self.incompatible)
     }

@@ -104,15 +104,6 @@ enum Next {
     Overflow(usize),
 }
 
-impl<D> std::fmt::Debug for Journal<D> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Journal")
-            .field("number", &self.number)
-            .field("head", &self.head)
-            .finish_non_exhaustive()
-    }
-}
-
 impl<D: StorageBackend> Journal<D> {
     /// Reads the journal. Checks all files before it writes anything.
     pub(super) fn open(

@@ -14,7 +14,6 @@ use crate::raft::log::replay::{Head, Op};
 /// system's journal, which takes nearly twice as long.
 const GROWTH_BYTES: usize = 256 << 10;
 
-#[derive(Debug)]
 pub(super) struct Segment<D> {
     disk: D,
     length: u64,
