@@ -5,7 +5,7 @@
 //! the hashes of its stored values. Format 6 stores and sends these hashes, so they must not change.
 
 use std::any::type_name;
-use std::fmt::{self, Display};
+use std::fmt::Display;
 
 use serde::ser::{self, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
@@ -57,7 +57,8 @@ pub struct Walk {
 }
 
 /// The place at which a walk has ended early.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, thiserror::Error)]
+#[error("{}", .0.cause.as_deref().unwrap_or("the value is too long"))]
 pub struct Stop(pub(super) Box<Place>);
 
 #[derive(Debug, Default)]
@@ -475,14 +476,6 @@ impl Stop {
         self
     }
 }
-
-impl Display for Stop {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.0.cause.as_deref().unwrap_or("the value is too long"))
-    }
-}
-
-impl std::error::Error for Stop {}
 
 impl ser::Error for Stop {
     fn custom<T: Display>(cause: T) -> Self {

@@ -46,7 +46,12 @@ pub(super) fn may_tag() -> bool {
     MAY_TAG.get()
 }
 
-fn with<V: Copy, T>(key: &'static LocalKey<Cell<V>>, value: V, work: impl FnOnce() -> T) -> T {
+/// Runs `work` while the variable `key` has `value`.
+pub(crate) fn with<V: Copy, T>(
+    key: &'static LocalKey<Cell<V>>,
+    value: V,
+    work: impl FnOnce() -> T,
+) -> T {
     /// Restores the variable, even after a panic.
     struct Outer<V: Copy + 'static>(&'static LocalKey<Cell<V>>, V);
 

@@ -270,8 +270,7 @@ impl<M> Replicated<M> {
         let History { former, .. } = &self.history;
         let is_forgotten = self.history.is_shortened()
             && former.front().is_some_and(|oldest| earlier.stamp < oldest.first);
-        let epoch = self.history.epoch_at(earlier.stamp, self.last_stamp());
-        is_forgotten || epoch.is_some_and(|(id, _)| id == earlier.history)
+        is_forgotten || self.has_issued(earlier.stamp, Some(earlier.history))
     }
 }
 

@@ -7,6 +7,8 @@ use std::cell::Cell;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::codec::mode::with;
+
 thread_local! {
     static FORM: Cell<Option<Form>> = const { Cell::new(None) };
 }
@@ -22,20 +24,10 @@ pub(super) struct Form {
     pub(super) lost: Option<u32>,
 }
 
-/// Restores the form of an enclosing encoding, even after a panic.
-struct Outer(Option<Form>);
-
-impl Drop for Outer {
-    fn drop(&mut self) {
-        FORM.set(self.0);
-    }
-}
-
 /// Runs `work`, which encodes or decodes values in the form of `version`.
 pub(super) fn in_form<T>(version: u32, work: impl FnOnce() -> T) -> (T, Form) {
     let form = Form { version, written: 1, lost: None };
-    let _outer = Outer(FORM.replace(Some(form)));
-    (work(), FORM.get().unwrap_or(form))
+    with(&FORM, Some(form), || (work(), FORM.get().unwrap_or(form)))
 }
 
 /// A hash of `value` that is the same in every version of its machine.

@@ -128,28 +128,18 @@ impl TokenChange {
 }
 
 /// All tokens. Clones share them.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
 pub struct Tokens {
     entries: Entries,
     /// A snapshot has them as a part of their own.
+    #[serde(skip)]
     pub(super) restrictions: Restrictions,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename = "Tokens")]
 struct Entries(Arc<BTreeMap<Digest, Entry>>);
-
-impl Serialize for Tokens {
-    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        self.entries.serialize(to)
-    }
-}
-
-impl<'de> Deserialize<'de> for Tokens {
-    fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        Entries::deserialize(from).map(|entries| Self { entries, ..Self::default() })
-    }
-}
 
 impl Tokens {
     pub(crate) fn is_empty(&self) -> bool {

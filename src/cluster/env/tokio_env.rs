@@ -6,7 +6,6 @@ use std::fs::{self, OpenOptions};
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
@@ -14,7 +13,7 @@ use std::time::Duration;
 use openraft_rt_tokio::TokioRuntime;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 
 use super::named_file::name;
 use super::{Env, Listener, NamedFile, Worker, catch_panic};
@@ -38,29 +37,13 @@ const UNACKNOWLEDGED_LIMIT: Duration = Duration::from_mins(2);
 /// [`Names`]: crate::raft::network::Names
 const LOOKUPS_MAX: usize = 32;
 
-/// The number of lookups in progress.
-static LOOKUPS: AtomicUsize = AtomicUsize::new(0);
-
-/// The permission to run one lookup. There are [`LOOKUPS_MAX`] permits. Dropping a permit releases
-/// it.
-struct LookupPermit;
-
-impl LookupPermit {
-    fn acquire() -> io::Result<Self> {
-        let more = |under_way: usize| (under_way < LOOKUPS_MAX).then_some(under_way + 1);
-        let counted = LOOKUPS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more);
-        counted.map(|_| Self).map_err(|under_way| {
-            let message =
-                format!("{under_way} name lookups are under way, and no more are allowed");
-            io::Error::new(io::ErrorKind::ResourceBusy, message)
-        })
-    }
-}
-
-impl Drop for LookupPermit {
-    fn drop(&mut self) {
-        LOOKUPS.fetch_sub(1, Ordering::Relaxed);
-    }
+/// The permission to run one lookup, until it is dropped.
+fn lookup_permit() -> io::Result<SemaphorePermit<'static>> {
+    static PERMITS: Semaphore = Semaphore::const_new(LOOKUPS_MAX);
+    PERMITS.try_acquire().map_err(|_| {
+        let message = format!("{LOOKUPS_MAX} name lookups are under way, and no more are allowed");
+        io::Error::new(io::ErrorKind::ResourceBusy, message)
+    })
 }
 
 fn prepare(stream: &TcpStream) -> io::Result<()> {
@@ -142,7 +125,7 @@ impl Env for TokioEnv {
         if let Ok(literal) = addr.parse() {
             return Ok(vec![literal]);
         }
-        let permit = LookupPermit::acquire()?;
+        let permit = lookup_permit()?;
         let (answer, answered) = oneshot::channel();
         let addr = addr.to_owned();
         let work = move || {
@@ -313,11 +296,11 @@ mod tests {
     fn the_lookups_under_way_are_bounded() {
         let _alone = PERMITS_IN_USE.blocking_lock();
         // Other tests of this process may hold some permits.
-        let held: Vec<_> = (0..=LOOKUPS_MAX).map_while(|_| LookupPermit::acquire().ok()).collect();
+        let held: Vec<_> = (0..=LOOKUPS_MAX).map_while(|_| lookup_permit().ok()).collect();
         assert!(held.len() <= LOOKUPS_MAX);
-        let error = LookupPermit::acquire().err().expect("no more");
+        let error = lookup_permit().expect_err("no more");
         assert_eq!(error.kind(), io::ErrorKind::ResourceBusy);
         drop(held);
-        drop(LookupPermit::acquire().expect("room again"));
+        drop(lookup_permit().expect("room again"));
     }
 }

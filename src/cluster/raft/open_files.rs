@@ -10,14 +10,8 @@ use redb::StorageBackend;
 use tokio::sync::watch;
 
 /// The open files of one node. Each file holds a receiver of this channel.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct OpenFiles(watch::Sender<()>);
-
-impl Default for OpenFiles {
-    fn default() -> Self {
-        Self(watch::Sender::new(()))
-    }
-}
 
 impl OpenFiles {
     /// Wraps `open`, so that every file it opens is tracked here. The returned function also counts

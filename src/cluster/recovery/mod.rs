@@ -84,11 +84,10 @@ pub enum RecoveryError {
 /// The identity of `node` in a new cluster.
 fn fresh<E: Env>(env: &E, node: NodeId, safeguards: Safeguards) -> Fresh {
     let (cluster, directory) = (rt::random_uuid::<E>(), rt::random_uuid::<E>());
-    let micros = u64::try_from(env.wall_clock().as_micros()).unwrap_or(u64::MAX);
     Fresh {
         identity: Identity { cluster, node, directory, founder: false },
         secret: rt::random::<E>(),
-        clock: Timestamp::from_micros(micros),
+        clock: Timestamp::ZERO + env.wall_clock(),
         safeguards,
     }
 }

@@ -26,14 +26,8 @@ use crate::raft::types::TypeConfig;
 const BATCH_ENTRIES: u64 = 16;
 
 /// The highest log index that a reader at a follower waits for. Clones share the value.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct AwaitedCommit(watch::Sender<u64>);
-
-impl Default for AwaitedCommit {
-    fn default() -> Self {
-        Self(watch::Sender::new(0))
-    }
-}
 
 impl AwaitedCommit {
     /// Records that a reader at a follower waits for the commit of `index`.

@@ -90,19 +90,15 @@ impl<E: Env> Health<E> {
     /// The peer, the beginning and the length of each outage that has ended since the last call,
     /// and then those that last. Several outages of a peer between two calls count as one.
     pub(crate) fn take_outages(&self) -> Vec<(NodeId, Timestamp, Option<Duration>)> {
-        let stamp = |since: Duration| {
-            Timestamp::from_micros(u64::try_from(since.as_micros()).unwrap_or(u64::MAX))
-        };
         let mut all = Vec::new();
         for (peer, health) in self.peers.lock().iter() {
             let mut record = health.shared.record.lock();
-            all.extend(
-                record
-                    .ended
-                    .take()
-                    .map(|(since, end)| (*peer, stamp(since), Some(end.saturating_sub(since)))),
-            );
-            all.extend(record.outage.as_ref().map(|outage| (*peer, stamp(outage.since), None)));
+            if let Some((since, end)) = record.ended.take() {
+                all.push((*peer, Timestamp::ZERO + since, Some(end.saturating_sub(since))));
+            }
+            if let Some(outage) = &record.outage {
+                all.push((*peer, Timestamp::ZERO + outage.since, None));
+            }
         }
         all
     }
@@ -190,10 +186,9 @@ impl<E: Env> PeerHealth<E> {
     pub fn unreachable(&self) -> Option<Unreachable> {
         let record = self.shared.record.lock();
         let outage = record.outage.as_ref()?;
-        let micros = u64::try_from(outage.since.as_micros()).unwrap_or(u64::MAX);
         let lasted = openraft::Instant::saturating_duration_since(&rt::now::<E>(), outage.begun);
         Some(Unreachable {
-            since: Timestamp::from_micros(micros),
+            since: Timestamp::ZERO + outage.since,
             seconds: lasted.as_secs(),
             failures: outage.failures,
             reason: outage.reason.clone(),
