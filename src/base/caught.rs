@@ -22,22 +22,6 @@ thread_local! {
     static DEPTH: Cell<u32> = const { Cell::new(0) };
 }
 
-/// One running call of [`catch_panic`]. The value is dropped when the call returns or panics.
-struct Inside;
-
-impl Inside {
-    fn enter() -> Self {
-        DEPTH.set(DEPTH.get() + 1);
-        Self
-    }
-}
-
-impl Drop for Inside {
-    fn drop(&mut self) {
-        DEPTH.set(DEPTH.get() - 1);
-    }
-}
-
 /// Runs `work`. If it panics, returns the panic message as an error.
 ///
 /// The caller must not reuse data that may be inconsistent after the panic.
@@ -54,17 +38,19 @@ impl Drop for Inside {
 ///
 /// The message of the panic.
 pub fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
-    let caught = catch_unwind(AssertUnwindSafe(|| {
-        let _inside = Inside::enter();
-        work()
-    }));
+    DEPTH.set(DEPTH.get() + 1);
+    let caught = catch_unwind(AssertUnwindSafe(work));
+    DEPTH.set(DEPTH.get() - 1);
     caught.map_err(|panic| panic_message(&*panic).to_owned())
 }
 
 /// Like [`catch_panic`], for a service's code. The error is one short line, with the place of the
 /// panic if that is known.
 pub fn catch_bug<T>(work: impl FnOnce() -> T) -> Result<T, String> {
-    catch_panic(work).map_err(|message| report(&message))
+    catch_panic(work).map_err(|message| {
+        let start: String = message.chars().take(MESSAGE_CHARS_MAX).collect();
+        format!("{start:?}{}", PLACE.take())
+    })
 }
 
 /// Like [`catch_bug`], for each step of `work`.
@@ -74,11 +60,6 @@ pub async fn catch_bugs<T>(mut work: Pin<&mut impl Future<Output = T>>) -> Resul
         Err(panic) => Poll::Ready(Err(panic)),
     })
     .await
-}
-
-fn report(message: &str) -> String {
-    let start: String = message.chars().take(MESSAGE_CHARS_MAX).collect();
-    format!("{start:?}{}", PLACE.take())
 }
 
 /// Tells [`catch_bug`] the place of the present panic.

@@ -97,20 +97,14 @@ impl Label {
         Parts::of_format(LABELLED, bytes)?.take().ok()
     }
 
-    /// The parts of `bytes` after this label.
-    fn rest_of(self, bytes: &[u8]) -> Result<Parts<'_>, DecodeError> {
-        let mut parts = Parts::of_format(LABELLED, bytes)
-            .ok_or_else(|| DecodeError::corrupt(format!("{self:?} has no format")))?;
-        parts.take::<Self>()?;
-        Ok(parts)
-    }
-
     /// The change in `bytes`, which have this label.
     pub(super) fn token_change(self, bytes: &[u8]) -> Result<Option<TokenChange>, DecodeError> {
         if self != Self::Tokens {
             return Ok(None);
         }
-        let mut parts = self.rest_of(bytes)?;
+        let mut parts = Parts::of_format(LABELLED, bytes)
+            .ok_or_else(|| DecodeError::corrupt(format!("{self:?} has no format")))?;
+        parts.take::<Self>()?;
         let change = parts.take()?;
         parts.end().map(|()| Some(change))
     }

@@ -171,9 +171,7 @@ impl Survivor {
         })
         .await
     }
-}
 
-impl Survivor {
     /// All entries, including those that the snapshot covers.
     #[doc(hidden)]
     pub fn log(&self) -> &[crate::raft::LogEntry] {

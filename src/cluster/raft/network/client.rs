@@ -73,8 +73,7 @@ impl<E: Env> Channel<E> {
 
     /// Returns the channel with another deadline for each attempt to connect. The default is
     /// [`CONNECT_DEADLINE`].
-    #[must_use]
-    pub fn with_connect_deadline(self, connect_deadline: Duration) -> Self {
+    pub(super) fn with_connect_deadline(self, connect_deadline: Duration) -> Self {
         Self { connect_deadline, ..self }
     }
 
@@ -83,16 +82,9 @@ impl<E: Env> Channel<E> {
         self.names.stretch(limit)
     }
 
-    /// Returns the channel with an observer, which receives all its messages.
-    #[must_use]
-    pub fn observed(self, observer: Option<Observer>) -> Self {
-        Self { observer, ..self }
-    }
-
-    /// Returns the channel with a counter of its frames.
-    #[must_use]
-    pub fn counted(self, sent: Counter) -> Self {
-        Self { sent, ..self }
+    /// Returns the channel with an observer of its messages, and a counter of its frames.
+    pub(super) fn observed(self, observer: Option<Observer>, sent: Counter) -> Self {
+        Self { observer, sent, ..self }
     }
 
     /// Returns the channel with a health tracker, which records whether the peer answers.

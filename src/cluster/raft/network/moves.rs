@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use crate::raft::types::{NodeId, Peer};
 
@@ -31,7 +31,7 @@ struct Move {
 impl Moves {
     /// Records that `node` answered at `actual`. `recorded` are its addresses in the membership.
     pub(super) fn note(&self, node: NodeId, recorded: &Peer, actual: &Peer) {
-        let mut moves = self.lock();
+        let mut moves = self.0.lock();
         if recorded == actual {
             moves.remove(&node);
         } else {
@@ -41,7 +41,7 @@ impl Moves {
 
     /// Forgets the move of `node` to the Raft address `addr`, because a call there failed.
     pub(super) fn failed(&self, node: NodeId, addr: &str) {
-        let mut moves = self.lock();
+        let mut moves = self.0.lock();
         if moves.get(&node).is_some_and(|seen| seen.actual.raft == addr) {
             moves.remove(&node);
         }
@@ -50,13 +50,9 @@ impl Moves {
     /// The addresses at which this node calls `node`. `recorded` are the addresses in the
     /// membership.
     pub(super) fn actual(&self, node: NodeId, recorded: &Peer) -> Peer {
-        let moves = self.lock();
+        let moves = self.0.lock();
         let seen = moves.get(&node).filter(|seen| seen.recorded == *recorded);
         seen.map_or(recorded, |seen| &seen.actual).clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Move>> {
-        self.0.lock()
     }
 }
 

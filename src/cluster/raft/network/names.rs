@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::env::{Env, rt};
@@ -69,8 +69,8 @@ struct Name<E: Env> {
     used: u64,
 }
 
-/// Yields `Some` when a lookup ends, with the reason if it failed.
-type Pending = watch::Receiver<Option<Option<Failure>>>;
+/// Yields `Some` when a lookup ends.
+type Pending = watch::Receiver<Option<()>>;
 
 /// An error that several callers receive. [`io::Error`] cannot be cloned.
 #[derive(Clone, Debug)]
@@ -235,7 +235,7 @@ impl<E: Env> Names<E> {
         let mut lookup: BoxFuture<'static, io::Result<Vec<E::Address>>> =
             Box::pin(async move { env.lookup(&name).await });
         if let Some(result) = (&mut lookup).now_or_never() {
-            drop(self.end(addr, result));
+            self.end(addr, result);
             return None;
         }
         // The lookup runs in its own task, so that it continues if its callers give up. Later
@@ -245,13 +245,14 @@ impl<E: Env> Names<E> {
             // A lookup that panics counts as failed, so the next caller starts another one.
             let result = AssertUnwindSafe(lookup).catch_unwind().await;
             let result = result.unwrap_or_else(|_| Err(io::Error::other("the lookup panicked")));
-            ended.send_replace(Some(names.end(&addr, result)));
+            names.end(&addr, result);
+            ended.send_replace(Some(()));
         });
         Some(pending)
     }
 
-    /// Records the end of a lookup of `addr`. Returns the reason if it failed.
-    fn end(&self, addr: &str, result: io::Result<Vec<E::Address>>) -> Option<Failure> {
+    /// Records the end of a lookup of `addr`.
+    fn end(&self, addr: &str, result: io::Result<Vec<E::Address>>) {
         self.with(addr, |name| {
             let failure = match result {
                 Ok(found) => {
@@ -264,9 +265,8 @@ impl<E: Env> Names<E> {
                 )),
             };
             name.lookup = None;
-            name.looked_up = Some((rt::now::<E>(), failure.clone()));
-            failure
-        })
+            name.looked_up = Some((rt::now::<E>(), failure));
+        });
     }
 
     fn remember(&self, addr: &str, address: E::Address) {
@@ -274,7 +274,7 @@ impl<E: Env> Names<E> {
     }
 
     fn with<T>(&self, addr: &str, act: impl FnOnce(&mut Name<E>) -> T) -> T {
-        let mut known: MutexGuard<'_, Known<E>> = self.known.lock();
+        let mut known = self.known.lock();
         known.uses += 1;
         let uses = known.uses;
         if !known.names.contains_key(addr) {

@@ -15,6 +15,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendError, StreamAppendResult,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use openraft_rt::Select2;
 use yakt_base::probe::buggify;
 
 use super::client::{CallError, Channel};
@@ -171,6 +172,10 @@ impl<E: Env> PeerClient<E> {
         }
     }
 
+    fn append_error(&self, error: CallError) -> Rpc<E> {
+        self.error(error, RPCTypes::AppendEntries, self.append_deadline())
+    }
+
     /// Sends a heartbeat, and waits for its answer until the next one is due.
     ///
     /// openraft sends no heartbeat while this call lasts. If it lasted for [`APPEND_DEADLINE`], one
@@ -264,11 +269,9 @@ impl<E: Env> PeerClient<E> {
         loop {
             let pause = Box::pin(rt::sleep::<E>(PROBE_INTERVAL));
             match rt::race::<E, _, _>(answer.as_mut(), pause).await {
-                openraft_rt::Select2::First(answer) => return answer,
+                Select2::First(answer) => return answer,
                 // The answer to a probe does not matter.
-                openraft_rt::Select2::Second(()) => {
-                    drop(self.bulk.begin(Request::Identify, limit));
-                }
+                Select2::Second(()) => drop(self.bulk.begin(Request::Identify, limit)),
             }
         }
     }
@@ -299,9 +302,7 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
         self.follow();
         let vote = rpc.vote;
         let answer = self.bulk.call(self.append(rpc), self.append_deadline()).await;
-        match answer
-            .map_err(|error| self.error(error, RPCTypes::AppendEntries, self.append_deadline()))?
-        {
+        match answer.map_err(|error| self.append_error(error))? {
             Response::Append(result) => Ok(self.receive(vote, result)),
             other => Err(unexpected(&other)),
         }
@@ -324,9 +325,7 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
             self.check_silence()?;
             self.follow();
             let connected = self.bulk.connect(self.append_deadline()).await;
-            connected.map_err(|error| {
-                self.error(error, RPCTypes::AppendEntries, self.append_deadline())
-            })?;
+            connected.map_err(|error| self.append_error(error))?;
             self.repeat_command(&first).map_err(|error| Unreachable::new(&error))?;
             let input = stream::iter([first]).chain(input);
             let peer = &*self;
@@ -341,9 +340,7 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
                         .map(|()| peer.bulk.begin(peer.append(request), peer.append_deadline()));
                     async move {
                         let answer = match begun {
-                            Ok(answer) => answer.await.map_err(|error| {
-                                peer.error(error, RPCTypes::AppendEntries, peer.append_deadline())
-                            }),
+                            Ok(answer) => answer.await.map_err(|error| peer.append_error(error)),
                             Err(silent) => Err(silent),
                         };
                         (vote, answer)
@@ -402,8 +399,8 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
     ) -> Result<SnapshotResponse<TypeConfig<E>>, StreamingError<TypeConfig<E>>> {
         self.follow();
         match rt::race::<E, _, _>(cancel, self.send_snapshot(vote, snapshot)).await {
-            openraft_rt::Select2::First(closed) => Err(StreamingError::Closed(closed)),
-            openraft_rt::Select2::Second(result) => result.map_err(StreamingError::from),
+            Select2::First(closed) => Err(StreamingError::Closed(closed)),
+            Select2::Second(result) => result.map_err(StreamingError::from),
         }
     }
 

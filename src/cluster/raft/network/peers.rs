@@ -183,7 +183,8 @@ impl<E: Env> Network<E> {
             member: Some((node, peer.directory)),
             cluster: Some(self.cluster),
         };
-        let channel = Channel::new(self.names.clone(), target).counted(self.sent.clone());
-        channel.observed(self.observer.clone()).reporting(self.health.peer(node))
+        Channel::new(self.names.clone(), target)
+            .observed(self.observer.clone(), self.sent.clone())
+            .reporting(self.health.peer(node))
     }
 }

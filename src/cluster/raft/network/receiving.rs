@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use openraft::raft::{AppendEntriesRequest, SnapshotResponse};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use super::local::Local;
 use super::message::Response;
@@ -40,12 +40,6 @@ struct Transfer {
     is_complete: bool,
 }
 
-impl Transfers {
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock()
-    }
-}
-
 /// The receiving end of one connection, which may have begun the current transfer.
 pub(super) struct Receiving {
     transfers: Transfers,
@@ -75,7 +69,7 @@ impl Receiving {
                 "the snapshot has {bytes} bytes; 1 to {SNAPSHOT_BYTES_MAX} are allowed"
             ));
         }
-        let mut inner = self.transfers.lock();
+        let mut inner = self.transfers.0.lock();
         if let Some(current) = &inner.current {
             if current.is_complete {
                 let reason = format!("a snapshot from leader {} is being installed", current.vote);
@@ -120,7 +114,7 @@ impl Receiving {
     /// Adds `chunk`. Returns the whole snapshot if that was the last chunk.
     fn take<E: Env>(&self, chunk: &[u8]) -> Result<Option<(Ballot, NodeSnapshot<E>)>, String> {
         let number = self.number.ok_or("a chunk arrived before the start of a snapshot")?;
-        let mut inner = self.transfers.lock();
+        let mut inner = self.transfers.0.lock();
         let current = inner.current.as_mut().filter(|current| current.number == number);
         let current = current.ok_or("a newer snapshot has replaced this one")?;
         let received = (current.data.len() + chunk.len()) as u64;
@@ -144,7 +138,7 @@ impl Receiving {
     /// Ends the transfer of this connection, if it is still the current one.
     fn end(&mut self) {
         let Some(number) = self.number.take() else { return };
-        let mut inner = self.transfers.lock();
+        let mut inner = self.transfers.0.lock();
         if inner.current.as_ref().is_some_and(|current| current.number == number) {
             inner.current = None;
         }

@@ -110,14 +110,9 @@ async fn connection<E: Env, H, F>(
     // `select4` would reserve room for each unboxed future five times.
     let reading = Box::pin(read(BufReader::new(reader), slot, local, shared, handle, answers));
     let writing = Box::pin(write(writer, outgoing, sent));
-    match E::Runtime::select4(stopped, evicted, reading, writing).await {
-        Select4::Third(Err(error)) | Select4::Fourth(Err(error)) => {
-            tracing::debug!(%error, "a Raft connection broke");
-        }
-        Select4::First(())
-        | Select4::Second(())
-        | Select4::Third(Ok(()))
-        | Select4::Fourth(Ok(())) => {}
+    let ended = E::Runtime::select4(stopped, evicted, reading, writing).await;
+    if let Select4::Third(Err(error)) | Select4::Fourth(Err(error)) = ended {
+        tracing::debug!(%error, "a Raft connection broke");
     }
 }
 

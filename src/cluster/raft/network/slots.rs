@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 /// One connection in four is for strangers.
@@ -58,7 +58,7 @@ impl Slots {
     /// Admits a stranger.
     pub(super) fn admit(&self) -> Admitted {
         let (evict, evicted) = oneshot::channel();
-        let mut taken = self.lock();
+        let mut taken = self.taken.lock();
         taken.number_last += 1;
         let number = taken.number_last;
         let oldest = if taken.strangers.len() >= self.strangers_max {
@@ -76,17 +76,13 @@ impl Slots {
         let slot = Slot { slots: self.clone(), number, is_member: false };
         Admitted { slot, evicted, has_evicted }
     }
-
-    fn lock(&self) -> MutexGuard<'_, Taken> {
-        self.taken.lock()
-    }
 }
 
 impl Slot {
     /// Makes the stranger a member. Returns `false` if there are too many members already. The
     /// caller then stays a stranger.
     pub(super) fn promote(&mut self) -> bool {
-        let mut taken = self.slots.lock();
+        let mut taken = self.slots.taken.lock();
         if taken.members >= self.slots.members_max {
             return false;
         }
@@ -99,7 +95,7 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let mut taken = self.slots.lock();
+        let mut taken = self.slots.taken.lock();
         if self.is_member {
             taken.members -= 1;
         } else {
@@ -132,12 +128,12 @@ mod tests {
         // member before its connection ends.
         assert_eq!(promoted.filter(|promoted| *promoted).count(), 6);
         let strangers: Vec<_> = (0..100).map(|_| slots.admit()).collect();
-        assert_eq!(slots.lock().members, 6);
+        assert_eq!(slots.taken.lock().members, 6);
         let mut one_more = slots.admit();
         assert!(!one_more.slot.promote());
         drop((members, strangers));
         assert!(one_more.slot.promote());
-        let taken = slots.lock();
+        let taken = slots.taken.lock();
         assert_eq!((taken.members, taken.strangers.len()), (1, 0));
     }
 }

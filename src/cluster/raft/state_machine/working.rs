@@ -91,23 +91,15 @@ impl<I: Clone, M: Machine> Working<AppliedState<I, M>> {
             current.note_entry(id);
             // After a panic, a reader on another thread finds this mark.
             current.is_halted = true;
-            let mut applying =
-                current.state.start(proposal, instruction, |machine, now, command| {
-                    if is_brief {
-                        Progress::Done(machine.apply(now, command))
-                    } else {
-                        machine.begin(now, command)
-                    }
-                });
-            loop {
-                match applying {
-                    Applying::More(rest) if is_brief => applying = current.state.resume(rest),
-                    other => {
-                        current.is_halted = false;
-                        break other;
-                    }
+            let applying = current.state.start(proposal, instruction, |machine, now, command| {
+                if is_brief {
+                    Progress::Done(machine.apply(now, command))
+                } else {
+                    machine.begin(now, command)
                 }
-            }
+            });
+            current.is_halted = false;
+            applying
         });
         loop {
             match applying {
