@@ -10,7 +10,7 @@ use tokio::task::unconstrained;
 /// results in order. The futures also start in order: each one is polled once before the next one
 /// is created.
 ///
-/// [`buffered`](StreamExt::buffered) alone orders only the results. That is not enough for openraft:
+/// [`buffered`](StreamExt::buffered) alone orders only the results. openraft needs more:
 ///
 /// 1. A leader sends two appends, one after the other. The receiving task has used up tokio's
 ///    cooperative scheduling budget for its turn, so neither append enters Raft's queue.
@@ -20,7 +20,7 @@ use tokio::task::unconstrained;
 ///    first.
 /// 4. The leader receives the answers in order. The first one reports an entry as durable, and the
 ///    second one reports the same entry as missing. With debug assertions, openraft panics
-///    ("follower log reversion is not allowed"). Without them, it sends all appends in flight again.
+///    ("follower log reversion is not allowed"). Without them, it resends all appends in flight.
 ///
 /// So each piece of work starts outside of tokio's budget, before the next item is read. An append
 /// could still be delayed if Raft's queue were full. But that queue holds 65,536 messages, and

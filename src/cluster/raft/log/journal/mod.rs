@@ -2,8 +2,8 @@
 //!
 //! Each write is a [record](record) with a batch of changes, followed by one sync. A file grows in
 //! large steps, which are filled with zeros, and is reused when all its entries are purged. Most
-//! syncs therefore write only the record itself, and no metadata of the file system. (For an entry of
-//! 300 bytes, redb would write three to four pages, and take about three times the processor time.)
+//! syncs therefore write only the record itself, and no metadata of the file system. (For an entry
+//! of 300 bytes, redb writes three to four pages, and takes about three times the processor time.)
 //!
 //! - Records have consecutive numbers, and each record is synced before the next one is written. A
 //!   power loss can therefore tear only the last record. If an intact record follows a damaged one,
@@ -18,7 +18,7 @@
 //!   journal also ignores log files that remain from a former database in the same directory.
 //!
 //! The journal opens a spare file before it needs one, because a process can run out of file
-//! descriptors at any time. Idle connections may use them up, and would then stop most nodes.
+//! descriptors at any time. Idle connections, for example, may use them up on most nodes.
 //!
 //! 1. After each record, the journal opens a spare file if there is none. If this fails, the write
 //!    still succeeds. The journal logs a warning, and tries again after [`SPARE_RETRY_INTERVAL`].
