@@ -5,7 +5,6 @@ use axum::extract::{Request, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use yakt_base::access::Need;
-use yakt_base::machine::Machine;
 
 use super::access::{Principal, signed_in};
 use super::code::Code;
@@ -13,12 +12,12 @@ use super::operation::{Api, GET, Operation, POST, Route};
 use super::problem::Problem;
 use super::validation::{self, Validation};
 use crate::env::Env;
-use crate::node::Node;
+use crate::node::AnyNode;
 use crate::node::protection::{SignIn, UncheckedCaller};
 
-pub(super) fn add_to<E: Env, M: Machine>(api: &mut impl Api<Node<E, M>>) {
-    api.add(CHECKS, show::<E, M>);
-    api.add(ENFORCE_CHECKS, enforce::<E, M>);
+pub(super) fn add_to<E: Env>(api: &mut impl Api<AnyNode<E>>) {
+    api.add(CHECKS, show::<E>);
+    api.add(ENFORCE_CHECKS, enforce::<E>);
 }
 
 /// The checks that one node makes of its callers.
@@ -56,7 +55,7 @@ pub struct CheckStatus {
 }
 
 impl CheckStatus {
-    fn of<E: Env, M: Machine>(node: &Node<E, M>, caller: &Principal) -> Self {
+    fn of<E: Env>(node: &AnyNode<E>, caller: &Principal) -> Self {
         let posture = node.posture();
         let (mut would_refuse, omitted_requests) = node.protection().rehearsal.callers();
         would_refuse.retain(|it| {
@@ -87,10 +86,7 @@ pub(crate) const CHECKS: Operation<(), Json<CheckStatus>> = Operation::new(Route
     ..GET
 });
 
-async fn show<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
-    caller: Principal,
-) -> Json<CheckStatus> {
+async fn show<E: Env>(State(node): State<AnyNode<E>>, caller: Principal) -> Json<CheckStatus> {
     Json(CheckStatus::of(&node, &caller))
 }
 
@@ -114,8 +110,8 @@ pub(crate) const ENFORCE_CHECKS: Operation<Validation, Json<CheckStatus>> = Oper
     ..POST
 });
 
-async fn enforce<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
+async fn enforce<E: Env>(
+    State(node): State<AnyNode<E>>,
     caller: Principal,
     request: Request,
 ) -> Result<Json<CheckStatus>, Problem> {
@@ -125,7 +121,6 @@ async fn enforce<E: Env, M: Machine>(
         return Err(Problem::new(Code::NOT_SECURED, detail));
     }
     if node.sign_in() != SignIn::Required {
-        let node = node.erased();
         let signed = signed_in(&node, &head.headers, head.extensions.get().cloned(), true);
         signed.await.and_then(|it| it.require(Need::Admin)).map_err(|_| {
             let detail = "you would lock yourself out; sign in with the cluster's key, or with an \

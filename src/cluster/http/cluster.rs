@@ -18,7 +18,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use yakt_base::access::Need;
-use yakt_base::machine::Machine;
 
 use super::access::Principal;
 use super::body::{parse_and_warn, read_json};
@@ -32,21 +31,21 @@ use super::problem::Problem;
 use super::ready_limit::ready_limit;
 use super::validation::{self, Validation};
 use crate::env::Env;
-use crate::node::{ClusterStatus, Download, Node, SeenElection};
+use crate::node::{AnyNode, ClusterStatus, Download, SeenElection};
 
-pub(super) fn add_to<E: Env, M: Machine>(api: &mut impl Api<Node<E, M>>) {
-    api.add(CLUSTER, status::<E, M>);
-    api.add(ELECTIONS, elections::<E, M>);
-    api.add(REMOVE_MEMBER, remove::<E, M>);
-    api.add(PROMOTE_MEMBER, promote::<E, M>);
-    api.add(DISMISS_WITNESS, dismiss::<E, M>);
-    api.add(TRANSFER_LEADERSHIP, transfer::<E, M>);
-    api.add(SKIP_ENTRY, skip::<E, M>);
-    api.add(TAKE_SNAPSHOT, snapshot::<E, M>);
-    api.add(UPGRADE, upgrade::<E, M>);
-    api.add(BACKUP, backup::<E, M>);
+pub(super) fn add_to<E: Env>(api: &mut impl Api<AnyNode<E>>) {
+    api.add(CLUSTER, status::<E>);
+    api.add(ELECTIONS, elections::<E>);
+    api.add(REMOVE_MEMBER, remove::<E>);
+    api.add(PROMOTE_MEMBER, promote::<E>);
+    api.add(DISMISS_WITNESS, dismiss::<E>);
+    api.add(TRANSFER_LEADERSHIP, transfer::<E>);
+    api.add(SKIP_ENTRY, skip::<E>);
+    api.add(TAKE_SNAPSHOT, snapshot::<E>);
+    api.add(UPGRADE, upgrade::<E>);
+    api.add(BACKUP, backup::<E>);
     api.add(HEALTHZ, healthy);
-    api.add(READYZ, ready::<E, M>);
+    api.add(READYZ, ready::<E>);
 }
 
 /// The defaults of a change of the members or of the leader.
@@ -63,8 +62,8 @@ pub const CLUSTER: Operation<(), WithInstance<Json<ClusterStatus>>> = Operation:
     ..GET
 });
 
-async fn status<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
+async fn status<E: Env>(
+    State(node): State<AnyNode<E>>,
     caller: Principal,
 ) -> (Instance, Json<ClusterStatus>) {
     (instance(&node), Json(node.with_problems(node.status(), caller.is_admin())))
@@ -80,7 +79,7 @@ pub const ELECTIONS: Operation<(), JsonList<SeenElection>> = Operation::new(Rout
     ..GET
 });
 
-async fn elections<E: Env, M: Machine>(State(node): State<Node<E, M>>) -> Json<Vec<SeenElection>> {
+async fn elections<E: Env>(State(node): State<AnyNode<E>>) -> Json<Vec<SeenElection>> {
     Json(node.elections())
 }
 
@@ -107,8 +106,8 @@ pub const REMOVE_MEMBER: Operation<(MemberPath, Validation), Json<ClusterStatus>
         ..CHANGE
     });
 
-async fn remove<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
+async fn remove<E: Env>(
+    State(node): State<AnyNode<E>>,
     MemberPath(member): MemberPath,
     request: Request,
 ) -> Result<Json<ClusterStatus>, Problem> {
@@ -134,8 +133,8 @@ pub const PROMOTE_MEMBER: Operation<(MemberPath, Validation), Json<ClusterStatus
         ..CHANGE
     });
 
-async fn promote<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
+async fn promote<E: Env>(
+    State(node): State<AnyNode<E>>,
     MemberPath(member): MemberPath,
     request: Request,
 ) -> Result<Json<ClusterStatus>, Problem> {
@@ -168,13 +167,13 @@ pub const DISMISS_WITNESS: Operation<(MemberPath, Validation), ()> = Operation::
     ..POST
 });
 
-async fn dismiss<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
+async fn dismiss<E: Env>(
+    State(node): State<AnyNode<E>>,
     MemberPath(witness): MemberPath,
     request: Request,
 ) -> Result<StatusCode, Problem> {
     let (_, only_validates) = validation::without_body::<E>(request).await?;
-    node.erased().dismiss(witness, only_validates).await?;
+    node.dismiss(witness, only_validates).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -201,8 +200,8 @@ pub const TRANSFER_LEADERSHIP: Operation<NamedBody<NextLeader>, Json<ClusterStat
         ..CHANGE
     });
 
-async fn transfer<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
+async fn transfer<E: Env>(
+    State(node): State<AnyNode<E>>,
     request: Request,
 ) -> Result<Json<ClusterStatus>, Problem> {
     let (next, only_checks) = with_body::<E, NextLeader>(request, &["node"]).await?;
@@ -248,8 +247,8 @@ pub const SKIP_ENTRY: Operation<NamedBody<SkippedEntry>, ()> = Operation::new(Ro
     ..POST
 });
 
-async fn skip<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
+async fn skip<E: Env>(
+    State(node): State<AnyNode<E>>,
     request: Request,
 ) -> Result<StatusCode, Problem> {
     match with_body::<E, SkippedEntry>(request, &["index"]).await? {
@@ -273,8 +272,8 @@ pub const TAKE_SNAPSHOT: Operation<Validation, ()> = Operation::new(Route {
     ..POST
 });
 
-async fn snapshot<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
+async fn snapshot<E: Env>(
+    State(node): State<AnyNode<E>>,
     request: Request,
 ) -> Result<StatusCode, Problem> {
     if let (_, false) = validation::without_body::<E>(request).await? {
@@ -297,8 +296,8 @@ pub const UPGRADE: Operation<Validation, Json<ClusterStatus>> = Operation::new(R
     ..CHANGE
 });
 
-async fn upgrade<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
+async fn upgrade<E: Env>(
+    State(node): State<AnyNode<E>>,
     request: Request,
 ) -> Result<Json<ClusterStatus>, Problem> {
     match validation::without_body::<E>(request).await? {
@@ -321,9 +320,7 @@ pub const BACKUP: Operation<(), Bytes> = Operation::new(Route {
     ..GET
 });
 
-async fn backup<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
-) -> Result<impl IntoResponse, Problem> {
+async fn backup<E: Env>(State(node): State<AnyNode<E>>) -> Result<impl IntoResponse, Problem> {
     let headers = [
         (header::CONTENT_DISPOSITION, "attachment; filename=\"yakt.backup\""),
         (header::CACHE_CONTROL, "no-store"),
@@ -363,8 +360,8 @@ pub const READYZ: Operation<(), String> = Operation::new(Route {
     ..GET
 });
 
-async fn ready<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
+async fn ready<E: Env>(
+    State(node): State<AnyNode<E>>,
 ) -> Result<(Instance, &'static str), Problem> {
     match node.check_ready(ready_limit(&node)).await {
         Ok(()) => Ok((instance(&node), "ok\n")),

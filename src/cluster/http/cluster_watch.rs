@@ -10,16 +10,15 @@ use axum::extract::State;
 use axum::response::IntoResponse;
 use futures_util::StreamExt;
 use yakt_base::access::Need;
-use yakt_base::machine::Machine;
 
 use super::access::Principal;
 use super::instance::instance;
 use super::operation::{Api, GET, Operation, Route};
 use crate::env::Env;
-use crate::node::{Node, NodeStatus};
+use crate::node::{AnyNode, NodeStatus};
 
-pub(super) fn add_to<E: Env, M: Machine>(api: &mut impl Api<Node<E, M>>) {
-    api.add(WATCH_CLUSTER, watch::<E, M>);
+pub(super) fn add_to<E: Env>(api: &mut impl Api<AnyNode<E>>) {
+    api.add(WATCH_CLUSTER, watch::<E>);
 }
 
 const WATCH_CLUSTER: Operation<(), String> = Operation::new(Route {
@@ -37,10 +36,7 @@ const WATCH_CLUSTER: Operation<(), String> = Operation::new(Route {
     ..GET
 });
 
-async fn watch<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
-    caller: Principal,
-) -> impl IntoResponse {
+async fn watch<E: Env>(State(node): State<AnyNode<E>>, caller: Principal) -> impl IntoResponse {
     let events =
         node.status_updates(caller.is_admin()).map(|status| Ok::<_, Infallible>(event(&status)));
     (instance(&node), super::events::stream(Body::from_stream(events)))

@@ -3,25 +3,17 @@
 //! These checks judge the members and their last reports. They do not test which members answer, so
 //! the request itself may still get 503 `not_now`.
 
-use yakt_base::machine::Machine;
-
 use super::problem::Problem;
 use crate::env::Env;
-use crate::node::{MemberError, MemberStatus, Node, UpgradeError};
+use crate::node::{AnyNode, MemberError, MemberStatus, UpgradeError};
 use crate::raft::NodeId;
 
-pub(super) async fn promote<E: Env, M: Machine>(
-    node: &Node<E, M>,
-    id: NodeId,
-) -> Result<(), Problem> {
+pub(super) async fn promote<E: Env>(node: &AnyNode<E>, id: NodeId) -> Result<(), Problem> {
     let is_member = node.current_members().await?.iter().any(|member| member.id == id);
     if is_member { Ok(()) } else { Err(MemberError::UnknownMember(id).into()) }
 }
 
-pub(super) async fn remove<E: Env, M: Machine>(
-    node: &Node<E, M>,
-    id: NodeId,
-) -> Result<(), Problem> {
+pub(super) async fn remove<E: Env>(node: &AnyNode<E>, id: NodeId) -> Result<(), Problem> {
     let members = node.current_members().await?;
     if members.iter().all(|member| member.id != id) {
         return Err(MemberError::UnknownMember(id).into());
@@ -32,10 +24,7 @@ pub(super) async fn remove<E: Env, M: Machine>(
     Ok(())
 }
 
-pub(super) async fn transfer<E: Env, M: Machine>(
-    node: &Node<E, M>,
-    to: NodeId,
-) -> Result<(), Problem> {
+pub(super) async fn transfer<E: Env>(node: &AnyNode<E>, to: NodeId) -> Result<(), Problem> {
     match node.current_members().await?.iter().find(|member| member.id == to) {
         None => Err(MemberError::UnknownMember(to).into()),
         Some(member) if !member.voter => Err(MemberError::NotVoter(to).into()),
@@ -43,7 +32,7 @@ pub(super) async fn transfer<E: Env, M: Machine>(
     }
 }
 
-pub(super) async fn upgrade<E: Env, M: Machine>(node: &Node<E, M>) -> Result<(), Problem> {
+pub(super) async fn upgrade<E: Env>(node: &AnyNode<E>) -> Result<(), Problem> {
     let members = node.current_members().await?;
     let reports = members.iter().filter_map(|member| member.versions);
     let Some(newest) = reports.map(|it| it.newest).reduce(yakt_base::machine::Version::raised_to)

@@ -4,12 +4,11 @@ use std::marker::PhantomData;
 
 use axum::response::AppendHeaders;
 use serde_json::json;
-use yakt_base::machine::Machine;
 use yakt_base::program_name::{SERVICE, SERVICE_HEADER};
 
 use super::operation::{Draft, Output};
 use crate::env::Env;
-use crate::node::Node;
+use crate::node::AnyNode;
 
 /// Names the process that answers: see
 /// [`NodeOptions::instance`](crate::node::NodeOptions::instance).
@@ -33,7 +32,7 @@ impl<O: Output> Output for WithInstance<O> {
     }
 }
 
-pub(super) fn instance<E: Env, M: Machine>(node: &Node<E, M>) -> Instance {
+pub(super) fn instance<E: Env>(node: &AnyNode<E>) -> Instance {
     let mut headers = vec![(INSTANCE_HEADER, node.instance().to_string())];
     headers.extend(SERVICE.get().map(|names| (SERVICE_HEADER, names.clone())));
     AppendHeaders(headers)

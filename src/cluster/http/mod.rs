@@ -145,11 +145,11 @@ pub fn cluster_routes<E: Env>(node: &node::AnyNode<E>) -> Router {
 
 /// The operations that every service has.
 pub fn add_cluster_operations<E: Env>(api: &mut impl Api<node::AnyNode<E>>) {
-    cluster::add_to::<E, _>(api);
-    cluster_watch::add_to::<E, _>(api);
-    report::add_to::<E, _>(api);
-    tokens::add_to::<E, _>(api);
-    checks::add_to::<E, _>(api);
+    cluster::add_to::<E>(api);
+    cluster_watch::add_to::<E>(api);
+    report::add_to::<E>(api);
+    tokens::add_to::<E>(api);
+    checks::add_to::<E>(api);
 }
 
 /// Makes `node` the state of `router`, and checks each request:

@@ -9,16 +9,15 @@ use axum::http::header;
 use axum::response::IntoResponse;
 use serde_json::Value;
 use yakt_base::access::Need;
-use yakt_base::machine::Machine;
 
 use super::operation::{Api, GET, Operation, Route};
 use super::{Code, Problem};
 use crate::env::Env;
-use crate::node::{Node, STORED_BYTES_MAX};
+use crate::node::{AnyNode, STORED_BYTES_MAX};
 
-pub(super) fn add_to<E: Env, M: Machine>(api: &mut impl Api<Node<E, M>>) {
-    api.add(REPORT, show::<E, M>);
-    api.add(REPORT_DATA, data::<E, M>);
+pub(super) fn add_to<E: Env>(api: &mut impl Api<AnyNode<E>>) {
+    api.add(REPORT, show::<E>);
+    api.add(REPORT_DATA, data::<E>);
 }
 
 pub const REPORT: Operation<(), Value> = Operation::new(Route {
@@ -33,7 +32,7 @@ pub const REPORT: Operation<(), Value> = Operation::new(Route {
     ..GET
 });
 
-async fn show<E: Env, M: Machine>(State(node): State<Node<E, M>>) -> impl IntoResponse {
+async fn show<E: Env>(State(node): State<AnyNode<E>>) -> impl IntoResponse {
     ([(header::CACHE_CONTROL, "no-store")], Json(node.report()))
 }
 
@@ -50,9 +49,7 @@ pub const REPORT_DATA: Operation<(), Bytes> = Operation::new(Route {
     ..GET
 });
 
-async fn data<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
-) -> Result<impl IntoResponse, Problem> {
+async fn data<E: Env>(State(node): State<AnyNode<E>>) -> Result<impl IntoResponse, Problem> {
     let bytes = node.stored_data().await?.ok_or_else(|| {
         let mib = STORED_BYTES_MAX >> 20;
         Problem::new(Code::NOT_NOW, format!("the snapshot and the log exceed {mib} MiB"))

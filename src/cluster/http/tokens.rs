@@ -9,7 +9,7 @@ use axum::response::IntoResponse;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use yakt_base::access::{AccessRole, Need, Secret};
-use yakt_base::machine::{Machine, Token};
+use yakt_base::machine::Token;
 
 use super::access::Principal;
 use super::body::{parse_and_warn, read_json};
@@ -21,14 +21,14 @@ use super::problem::Problem;
 use super::validation::{self, Validation};
 use crate::env::Env;
 use crate::node::protection::SignIn;
-use crate::node::{Node, TokenError, warrant};
+use crate::node::{AnyNode, TokenError, warrant};
 
-pub(super) fn add_to<E: Env, M: Machine>(api: &mut impl Api<Node<E, M>>) {
-    api.add(CALLER, caller::<E, M>);
-    api.add(LIST_TOKENS, list::<E, M>);
-    api.add(ADD_TOKEN, add::<E, M>);
-    api.add(REVOKE_TOKEN, revoke::<E, M>);
-    api.add(RESUME_TOKEN, resume::<E, M>);
+pub(super) fn add_to<E: Env>(api: &mut impl Api<AnyNode<E>>) {
+    api.add(CALLER, caller::<E>);
+    api.add(LIST_TOKENS, list::<E>);
+    api.add(ADD_TOKEN, add::<E>);
+    api.add(REVOKE_TOKEN, revoke::<E>);
+    api.add(RESUME_TOKEN, resume::<E>);
 }
 
 /// A request for a token.
@@ -94,10 +94,7 @@ pub(crate) const CALLER: Operation<(), Json<CallerStatus>> = Operation::new(Rout
     ..GET
 });
 
-async fn caller<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
-    caller: Principal,
-) -> Json<CallerStatus> {
+async fn caller<E: Env>(State(node): State<AnyNode<E>>, caller: Principal) -> Json<CallerStatus> {
     let authenticates = matches!(node.sign_in(), SignIn::Required | SignIn::Undecided);
     Json(CallerStatus { name: caller.name().to_owned(), role: caller.role(), authenticates })
 }
@@ -113,9 +110,7 @@ pub(crate) const LIST_TOKENS: Operation<(), JsonList<Token>> = Operation::new(Ro
     ..GET
 });
 
-async fn list<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
-) -> Result<Json<Vec<Token>>, Problem> {
+async fn list<E: Env>(State(node): State<AnyNode<E>>) -> Result<Json<Vec<Token>>, Problem> {
     Ok(Json(node.tokens().await?))
 }
 
@@ -140,8 +135,8 @@ pub(crate) const ADD_TOKEN: Operation<NamedBody<TokenRequest>, Json<NewToken>> =
         ..POST
     });
 
-async fn add<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
+async fn add<E: Env>(
+    State(node): State<AnyNode<E>>,
     caller: Principal,
     request: Request,
 ) -> Result<impl IntoResponse, Problem> {
@@ -165,7 +160,7 @@ async fn add<E: Env, M: Machine>(
     } else {
         let added = node.add_token(&name, role, lifetime).await?;
         // The caller's revocation can overtake a change on its way to the leader.
-        if let Err(problem) = caller.recheck(&node.erased()) {
+        if let Err(problem) = caller.recheck(&node) {
             Box::pin(warrant::waive(node.revoke_token(&name))).await?;
             return Err(problem);
         }
@@ -192,8 +187,8 @@ pub(crate) const REVOKE_TOKEN: Operation<(TextPath, Validation), Json<Token>> =
         ..POST
     });
 
-async fn revoke<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
+async fn revoke<E: Env>(
+    State(node): State<AnyNode<E>>,
     request: Request,
 ) -> Result<Json<Token>, Problem> {
     let (mut head, validate_only) = validation::without_body::<E>(request).await?;
@@ -228,8 +223,8 @@ pub(crate) const RESUME_TOKEN: Operation<(TextPath, Validation), Json<Token>> =
         ..POST
     });
 
-async fn resume<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
+async fn resume<E: Env>(
+    State(node): State<AnyNode<E>>,
     request: Request,
 ) -> Result<Json<Token>, Problem> {
     let (mut head, validate_only) = validation::without_body::<E>(request).await?;
