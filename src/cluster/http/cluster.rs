@@ -4,8 +4,6 @@
 //! node that removed itself answers with the last status that it knew. The status does not show
 //! snapshots, so the request for a snapshot is answered with 204 and no body.
 
-#![allow(missing_docs, reason = "each operation has a summary")]
-
 use std::convert::Infallible;
 
 use axum::Json;

@@ -1,7 +1,5 @@
 //! The routes from which `yakt report` collects its file.
 
-#![allow(missing_docs, reason = "each operation has a summary")]
-
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::State;

@@ -12,7 +12,6 @@ tokio::task_local! {
 }
 
 /// Runs `work` in the name of `caller`.
-#[cfg(feature = "http")]
 pub(crate) fn as_caller<F: Future>(
     caller: StoredCaller,
     work: F,

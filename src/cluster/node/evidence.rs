@@ -10,12 +10,14 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use yakt_base::machine::Machine;
 use yakt_base::machine::command::Label;
 use yakt_base::machine::evidence::{Evidence, EvidenceChange, EvidenceKind};
 use yakt_base::program_name::PROGRAM;
 
 use super::member::Member;
-use super::timing::{PERIODIC_PAUSE, TICK_LIMIT};
+use super::timing::{PERIODIC_PAUSE, REQUEST_DEADLINE, TICK_LIMIT};
+use super::{Consistency, Node, NodeId, ProposeError, ReadError};
 use crate::env::{Env, rt};
 use crate::raft::network::message::{Request, Response};
 
@@ -23,28 +25,24 @@ use crate::raft::network::message::{Request, Response};
 const REPORT_LIMIT: Duration = Duration::from_secs(5);
 
 /// The reason why evidence was not dismissed.
-#[cfg(feature = "http")]
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DismissError {
     #[error("node {0} has reported neither a loss nor a difference; see `{PROGRAM} health`")]
-    Unknown(super::NodeId),
+    Unknown(NodeId),
     #[error(transparent)]
-    Read(#[from] super::ReadError),
+    Read(#[from] ReadError),
     #[error(transparent)]
-    Propose(#[from] super::ProposeError),
+    Propose(#[from] ProposeError),
 }
 
-#[cfg(feature = "http")]
-impl<E: Env, M: yakt_base::machine::Machine> super::Node<E, M> {
+impl<E: Env, M: Machine> Node<E, M> {
     /// Dismisses the evidence of `node`, or confirms that it is dismissed. Nothing is changed if it
     /// `only_validates`.
     pub(crate) async fn dismiss(
         &self,
-        node: super::NodeId,
+        node: NodeId,
         only_validates: bool,
     ) -> Result<(), DismissError> {
-        use super::{Consistency, REQUEST_DEADLINE, ReadError};
-
         let deadline = rt::now::<E>() + REQUEST_DEADLINE;
         let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
         let known = image.state().evidence().clone();

@@ -60,7 +60,6 @@ impl<E: Env> Findings<E> {
         self.notes.lock().examined
     }
 
-    #[cfg(feature = "http")]
     pub(super) fn note_stuck_effect(&self, problem: Option<(String, String)>) {
         self.notes.lock().stuck_effect = problem;
     }

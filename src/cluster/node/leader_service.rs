@@ -45,14 +45,12 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// Sets a second service, which answers no requests.
-    #[cfg(feature = "http")]
     pub(crate) fn run_timers_as_leader(&self, timers: Arc<dyn LeaderService<E, M>>) {
         let timers = Box::new(TypedService(timers));
         assert!(self.parts.service.timers.set(timers).is_ok(), "a node has one set of timers");
     }
 
     /// Sets a third service. On every node, it answers the leader's questions about effects.
-    #[cfg(feature = "http")]
     pub(crate) fn run_effects_as_leader(&self, effects: Arc<dyn LeaderService<E, M>>) {
         let effects = Box::new(TypedService(effects));
         assert!(
@@ -201,7 +199,6 @@ impl<E: Env> StartedNode<E> {
             service: Arc::clone(&self.service),
             // A service proposes and reads. It serves neither metrics nor routes.
             sources: crate::node::metrics::Sources::default(),
-            #[cfg(feature = "http")]
             routes: OnceLock::new(),
         };
         Node { parts: Arc::new(parts), machine: PhantomData }

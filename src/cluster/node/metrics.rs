@@ -32,7 +32,6 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// Like [`add_metrics`](Self::add_metrics), for a `source` that needs no state.
-    #[cfg(feature = "http")]
     pub(crate) fn add_stateless_metrics(
         &self,
         source: impl Fn(&mut Scrape) + Send + Sync + 'static,

@@ -123,7 +123,6 @@ pub(crate) use error::SkipError;
 pub use error::{
     BackupError, MemberError, ProposeError, ReadError, RunError, SnapshotError, UpgradeError,
 };
-#[cfg(feature = "http")]
 pub(crate) use evidence::DismissError;
 pub use log_lines::LogLine;
 pub(crate) use machine_type::AnyMachine;
@@ -188,7 +187,6 @@ struct NodeParts<E: Env> {
     service: ServiceSlot<E>,
     sources: metrics::Sources,
     /// The state of the layer above, which serves HTTP.
-    #[cfg(feature = "http")]
     routes: OnceLock<Arc<dyn std::any::Any + Send + Sync>>,
 }
 
@@ -209,7 +207,6 @@ impl<E: Env, M: Machine> Node<E, M> {
             started: OnceLock::new(),
             service: Arc::default(),
             sources: metrics::Sources::default(),
-            #[cfg(feature = "http")]
             routes: OnceLock::new(),
         };
         Self { parts: Arc::new(parts), machine: PhantomData }
@@ -273,13 +270,11 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// The id of this process: [`NodeOptions::instance`].
-    #[must_use]
     pub(crate) fn instance(&self) -> Uuid {
         self.parts.setup.instance
     }
 
     /// The limits on the connections that this node accepts.
-    #[must_use]
     pub(crate) fn connection_limits(&self) -> ConnectionLimits {
         self.parts.setup.options.connections
     }
@@ -291,14 +286,12 @@ impl<E: Env, M: Machine> Node<E, M> {
         self.parts.setup.options.quota
     }
 
-    #[cfg(feature = "http")]
     #[doc(hidden)]
     pub fn options(&self) -> &NodeOptions {
         &self.parts.setup.options
     }
 
     /// The state that the HTTP layer keeps for this node.
-    #[cfg(feature = "http")]
     pub(crate) fn routes(&self) -> &OnceLock<Arc<dyn std::any::Any + Send + Sync>> {
         &self.parts.routes
     }
@@ -510,7 +503,6 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// The members, after every change that was acknowledged before the call.
-    #[cfg(feature = "http")]
     pub(crate) async fn current_members(&self) -> Result<Vec<MemberStatus>, ReadError> {
         let deadline = rt::now::<E>() + REQUEST_DEADLINE;
         let started = self.started().ok_or(ReadError::Starting)?;
@@ -545,7 +537,6 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// The reason why a member's hold would refuse an [upgrade](Self::upgrade).
-    #[cfg(feature = "http")]
     pub(crate) async fn upgrade_hold(&self) -> Option<String> {
         Box::pin(self.started()?.upgrades.present_hold()).await
     }
@@ -585,7 +576,6 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     /// The log of this node, and the counters of its work. All are 0 before the node has opened its
     /// directory.
-    #[must_use]
     pub(crate) fn log_status(&self) -> LogStatus {
         self.started().map(|it| it.view.log_status()).unwrap_or_default()
     }
@@ -609,7 +599,6 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     /// The difference between cluster time, as this node estimates it, and this node's wall clock,
     /// in seconds. Positive if cluster time is ahead, and 0 before the node has applied a command.
-    #[must_use]
     pub(crate) fn cluster_time_ahead(&self) -> f64 {
         let Some(image) = self.any_image().filter(|image| image.state().position().is_some())
         else {

@@ -36,7 +36,6 @@ pub struct TimedEvent {
 /// A rare event in a node. The file stores the number of the variant, so a new one goes at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[allow(missing_docs, reason = "the variants explain their fields")]
 pub enum NodeEvent {
     /// The process has opened its directory.
     Start { release: String },

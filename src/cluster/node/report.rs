@@ -52,7 +52,6 @@ pub struct NodeReport {
 /// The [options](super::NodeOptions) that decide a node's behaviour. None of them is a secret.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[allow(missing_docs, reason = "see the options with these names")]
 #[expect(clippy::struct_excessive_bools, reason = "each is an option of its own")]
 pub struct ReportedSettings {
     pub heartbeat_millis: u64,

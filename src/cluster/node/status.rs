@@ -131,7 +131,6 @@ impl ClusterStatus {
 /// A node, with the cluster as it knows it. `/cluster/watch` streams this.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct NodeStatus {
     /// The cluster.
     #[serde(flatten)]
@@ -152,8 +151,7 @@ pub struct NodeStatus {
 
 impl NodeStatus {
     /// The status of `node` before it has opened its directory.
-    #[must_use]
-    pub fn starting(node: NodeId) -> Self {
+    fn starting(node: NodeId) -> Self {
         Self {
             cluster: ClusterStatus::starting(node),
             leader_since: None,
@@ -227,7 +225,6 @@ pub enum Role {
 
 /// A node's log, and the counters of its work. `/metrics` shows them.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub(crate) struct LogStatus {
     /// The index of the last entry.
     pub last: u64,

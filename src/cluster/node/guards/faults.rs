@@ -16,7 +16,6 @@ use crate::node::timing::{FITNESS_LIMIT, PERIODIC_PAUSE};
 use crate::node::writes::LOG_BYTES_MAX;
 use crate::node::{Node, evidence};
 
-#[cfg(feature = "http")]
 impl<E: Env, M: Machine> Node<E, M> {
     /// Reports a failure of the service among the node's problems.
     pub(crate) fn note_incident(&self, subject: &'static str, detail: &str) {
@@ -30,6 +29,20 @@ impl<E: Env, M: Machine> Node<E, M> {
     pub fn note_stuck_effect(&self, problem: Option<(String, String)>) {
         if let Some(member) = self.member() {
             member.findings.note_stuck_effect(problem);
+        }
+    }
+
+    /// Whether a fault of its machine keeps this node from serving.
+    #[doc(hidden)]
+    pub fn withholds(&self) -> bool {
+        self.member().is_some_and(Member::withholds)
+    }
+
+    /// Waits until this node [withholds](Self::withholds) its state, or has none yet.
+    #[doc(hidden)]
+    pub async fn until_withheld(&self) {
+        if let Some(member) = self.member() {
+            member.log.health().until(crate::raft::machine_health::Faults::withholds).await;
         }
     }
 }
@@ -116,22 +129,6 @@ impl<E: Env> Guards<E> {
             if is_sound && self.member.leads() && self.member.withholds() {
                 self.leadership.hand_over_here(node).await;
             }
-        }
-    }
-}
-
-impl<E: Env, M: Machine> Node<E, M> {
-    /// Whether a fault of its machine keeps this node from serving.
-    #[doc(hidden)]
-    pub fn withholds(&self) -> bool {
-        self.member().is_some_and(Member::withholds)
-    }
-
-    /// Waits until this node [withholds](Self::withholds) its state, or has none yet.
-    #[doc(hidden)]
-    pub async fn until_withheld(&self) {
-        if let Some(member) = self.member() {
-            member.log.health().until(crate::raft::machine_health::Faults::withholds).await;
         }
     }
 }

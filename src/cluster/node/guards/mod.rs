@@ -19,7 +19,6 @@ use super::writes::Writes;
 use crate::env::Env;
 
 mod comparison;
-#[cfg(feature = "http")]
 mod effects;
 mod examinations;
 mod faults;

@@ -28,7 +28,6 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// Checks the conditions of [`skip_entry`](Self::skip_entry).
-    #[cfg(feature = "http")]
     pub(crate) async fn check_skip(&self, index: u64) -> Result<(), SkipError> {
         Box::pin(self.started().ok_or(SkipError::NoLeader)?.guards.check_skip(index))
             .await

@@ -51,7 +51,6 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// Notes that a request to the pattern `route` has got the error `status`.
-    #[cfg(feature = "http")]
     pub(crate) fn note_refusal(&self, route: &str, status: u16) {
         let route =
             route[..route.floor_char_boundary(super::rare_events::TEXT_BYTES_MAX)].to_owned();

@@ -85,7 +85,6 @@ impl<E: Env> Upgrades<E> {
     }
 
     /// The hold that prevents an upgrade now.
-    #[cfg(feature = "http")]
     pub(in crate::node) async fn present_hold(&self) -> Option<String> {
         let obstacle = self.present_outlook().await?.err()?;
         matches!(obstacle, Obstacle::Held(..)).then(|| obstacle.to_string())
