@@ -157,7 +157,7 @@ async fn answer_all<E: Env>(
         },
     ));
     let connection = http1::Builder::new()
-        .timer(HeadTimer::<E>::default())
+        .timer(HeadTimer::<E>(PhantomData))
         .header_read_timeout(HEAD_LIMIT)
         .max_buf_size(HEAD_BYTES_MAX)
         .half_close(true)
@@ -180,12 +180,6 @@ async fn until_true(flag: &mut watch::Receiver<bool>) {
 
 /// hyper's timer, for the environment `E`.
 struct HeadTimer<E>(PhantomData<fn() -> E>);
-
-impl<E> Default for HeadTimer<E> {
-    fn default() -> Self {
-        Self(PhantomData)
-    }
-}
 
 impl<E: Env> hyper::rt::Timer for HeadTimer<E> {
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn hyper::rt::Sleep>> {

@@ -13,21 +13,15 @@ use crate::env::{Env, rt};
 /// Every caller gets the result of a round that *began after* its call. A caller that asks during a
 /// round waits for the next one. So linearizable reads can share a round: the round proves
 /// leadership after all of these reads have arrived.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Coalesce<T> {
     waiting: Arc<Mutex<Waiting<T>>>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Waiting<T> {
     callers: Vec<oneshot::Sender<T>>,
     running: bool,
-}
-
-impl<T> Default for Coalesce<T> {
-    fn default() -> Self {
-        Self { waiting: Arc::new(Mutex::new(Waiting { callers: Vec::new(), running: false })) }
-    }
 }
 
 impl<T: Clone + Default + Send + 'static> Coalesce<T> {

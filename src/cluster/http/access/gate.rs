@@ -38,13 +38,8 @@ const NO_ROUTE: &str =
     "do this; it needs the role admin, as no route has this path; check the path and its prefix";
 
 /// The layer for a node's routes.
+#[derive(Clone)]
 pub(crate) struct Gate<E: Env>(Arc<(AnyNode<E>, Arc<Routes<E>>, Scope)>);
-
-impl<E: Env> Clone for Gate<E> {
-    fn clone(&self) -> Self {
-        Self(Arc::clone(&self.0))
-    }
-}
 
 impl<E: Env> Gate<E> {
     pub(crate) fn new(node: &AnyNode<E>, scope: Scope) -> Self {
@@ -256,16 +251,11 @@ impl<E: Env> Layer<Route> for Gate<E> {
 }
 
 /// A route behind a [`Gate`].
+#[derive(Clone)]
 pub(crate) struct Gated<E: Env> {
     gate: Gate<E>,
     /// axum clones a service for each request, and a route's clone allocates.
     inner: Arc<Route>,
-}
-
-impl<E: Env> Clone for Gated<E> {
-    fn clone(&self) -> Self {
-        Self { gate: self.gate.clone(), inner: Arc::clone(&self.inner) }
-    }
 }
 
 impl<E: Env> Service<Request> for Gated<E> {

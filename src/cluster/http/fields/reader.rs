@@ -1,5 +1,6 @@
 //! The deserializer of JSON values.
 
+use std::convert::Infallible;
 use std::fmt;
 
 use serde::de::value::StrDeserializer;
@@ -258,11 +259,8 @@ impl<'a> Deserializer<'a> for Key<'a> {
 /// Refuses every value.
 struct Refuse<'a>(&'a str);
 
-/// The type without values: [`Refuse`] never returns one.
-enum Never {}
-
 impl Visitor<'_> for Refuse<'_> {
-    type Value = Never;
+    type Value = Infallible;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.0)
