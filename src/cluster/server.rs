@@ -114,8 +114,6 @@ async fn run_both<E: Env>(
         }
     };
     stop.send_replace(true);
-    match rt::race::<E, _, _>(rt::sleep::<E>(DRAIN_LIMIT), serving).await {
-        Select2::First(()) | Select2::Second(_) => {}
-    }
+    rt::race::<E, _, _>(rt::sleep::<E>(DRAIN_LIMIT), serving).await;
     result
 }

@@ -19,8 +19,7 @@ use super::started::StartedNode;
 use super::timing::{READ_ROUND_LIMIT, RETRY_PAUSE};
 use super::writes::AttemptResult;
 use super::{AnyMachine, AnyNode, Node, NodeParts, REQUEST_DEADLINE};
-use crate::env::Env;
-use crate::env::rt::{self, Select2};
+use crate::env::{Env, rt};
 use crate::raft::machine_health::Faults;
 use crate::raft::network::message::{Request, Response};
 use crate::raft::{NodeId, Term};
@@ -270,9 +269,7 @@ impl<E: Env> StartedNode<E> {
                 let faulty = self.member.log.health().until(Faults::withholds);
                 rt::race::<E, _, _>(self.leadership_ends(term), faulty).await;
             });
-            match rt::race::<E, _, _>(led, deposed).await {
-                Select2::First(()) | Select2::Second(()) => {}
-            }
+            rt::race::<E, _, _>(led, deposed).await;
             self.guards.note_led(self.member.machine_applied());
         }
     }

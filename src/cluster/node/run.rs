@@ -37,10 +37,7 @@ impl<E: Env> AnyNode<E> {
             let [own, of_kafka] =
                 [self.transport(), &of_kafka].map(|it| it.keep_current(self.env()));
             let reloading = async { futures_util::future::join(own, of_kafka).await.0 };
-            let result = match rt::race::<E, _, _>(self.start_and_run(), reloading).await {
-                Select2::First(result) => result,
-                Select2::Second(never) => match never {},
-            };
+            let Select2::First(result) = rt::race::<E, _, _>(self.start_and_run(), reloading).await;
             // Signal the stop even after a failed start. Otherwise status streams would never end.
             self.parts.setup.halt();
             if !matches!(result, Err(RunError::StoppedLate)) {
@@ -260,12 +257,9 @@ impl<E: Env> StartedNode<E> {
             let snapshots = Box::pin(self.backups.take_due_snapshots());
             let (sizes, faults) =
                 (Box::pin(self.guards.measure_growth()), Box::pin(self.guards.contain_faults()));
-            match E::Runtime::select4(snapshots, states, sizes, faults).await {
-                Select4::First(never) | Select4::Second(never) | Select4::Third(never) => {
-                    match never {}
-                }
-                Select4::Fourth(error) => error,
-            }
+            let Select4::Fourth(error) =
+                E::Runtime::select4(snapshots, states, sizes, faults).await;
+            error
         });
         match E::Runtime::select4(other_cluster, entering, periodic, machine).await {
             Select4::First(error) | Select4::Second(error) | Select4::Fourth(error) => error,

@@ -70,10 +70,8 @@ impl<E: Env> Setup<E> {
         let own = self.waiting();
         let say = move |stream| say_waiting::<E>(stream, own);
         let waiting = hear_callers::<E, _>(listener, &self.entrance, say);
-        match rt::race::<E, _, _>(Box::pin(self.identify()), waiting).await {
-            Select2::First(cluster) => cluster,
-            Select2::Second(never) => match never {},
-        }
+        let Select2::First(cluster) = rt::race::<E, _, _>(Box::pin(self.identify()), waiting).await;
+        cluster
     }
 
     fn waiting(&self) -> Waiting {

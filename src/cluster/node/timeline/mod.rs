@@ -94,10 +94,8 @@ impl<E: Env> TimelineKeeper<E> {
             stored: None,
         };
         let mut file = None;
-        let result = match rt::race::<E, _, _>(running, self.keep(&mut file, &mut last)).await {
-            Select2::First(result) => result,
-            Select2::Second(never) => match never {},
-        };
+        let Select2::First(result) =
+            rt::race::<E, _, _>(running, self.keep(&mut file, &mut last)).await;
         self.look(&mut last);
         let failure = result.as_ref().err().map(|error| kind_of(error).to_owned());
         timeline.note(wall(env), NodeEvent::Stop { failure });

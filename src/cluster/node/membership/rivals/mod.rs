@@ -154,10 +154,9 @@ impl<E: Env> Rivals<E> {
                 }
                 self.save_origin().await
             };
-            match rt::race::<E, _, _>(deciding, self.exchange_cards(listener)).await {
-                Select2::First(saved) => saved?,
-                Select2::Second(never) => match never {},
-            }
+            let Select2::First(saved) =
+                rt::race::<E, _, _>(deciding, self.exchange_cards(listener)).await;
+            saved?;
         }
         {
             let mut known = self.knowledge.lock();
@@ -195,10 +194,8 @@ impl<E: Env> Rivals<E> {
         self.member.setup.stop();
         // The save is polled first, while the database is still open.
         let stopping = join(self.save_origin(), running);
-        let (saved, stopped) = match rt::race::<E, _, _>(stopping, self.keep_asking()).await {
-            Select2::First(results) => results,
-            Select2::Second(never) => match never {},
-        };
+        let Select2::First((saved, stopped)) =
+            rt::race::<E, _, _>(stopping, self.keep_asking()).await;
         watched.and(saved).and(stopped)?;
         match self.member.setup.listen().await {
             Ok(listener) => {
