@@ -98,7 +98,7 @@ async fn run_both<E: Env>(
         prefixes,
     };
     let (stop, stopped) = watch::channel(false);
-    let connections_max = node.connection_limits().http;
+    let connections_max = node.options().connections.http;
     let transport = node.transport().clone();
     transport.advertise(&node.options().http_addr);
     let serving = http::server::serve::<E>(listener, transport, site, connections_max, stopped);

@@ -121,17 +121,14 @@ fn check_content_type(headers: &header::HeaderMap) -> Result<(), Problem> {
 /// valid request needs compression.
 fn check_content_encoding(headers: &header::HeaderMap) -> Result<(), Problem> {
     for value in headers.get_all(header::CONTENT_ENCODING) {
-        let refused = |coding: &str| {
+        let codings = String::from_utf8_lossy(value.as_bytes());
+        let mut codings = codings.split(',').map(str::trim).filter(|coding| !coding.is_empty());
+        if let Some(coding) = codings.find(|coding| !coding.eq_ignore_ascii_case("identity")) {
             let detail = format!(
                 "Content-Encoding: {} is not identity; send the body without compression",
                 quoted(coding)
             );
-            Problem::new(Code::UNSUPPORTED_MEDIA_TYPE, detail)
-        };
-        let codings = String::from_utf8_lossy(value.as_bytes());
-        let mut codings = codings.split(',').map(str::trim).filter(|coding| !coding.is_empty());
-        if let Some(coding) = codings.find(|coding| !coding.eq_ignore_ascii_case("identity")) {
-            return Err(refused(coding));
+            return Err(Problem::new(Code::UNSUPPORTED_MEDIA_TYPE, detail));
         }
     }
     Ok(())

@@ -73,7 +73,7 @@ impl Elections {
 impl<E: Env, M: Machine> Node<E, M> {
     /// The last terms that this process has seen, the oldest first.
     pub(crate) fn elections(&self) -> Vec<SeenElection> {
-        self.parts.setup.elections.0.lock().iter().copied().collect()
+        self.parts.setup.elections.since(0)
     }
 }
 

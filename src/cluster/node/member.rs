@@ -393,12 +393,8 @@ impl<E: Env> Member<E> {
     /// The last index that the machine has applied. Raft's count goes on after a panic.
     pub(super) fn machine_applied(&self) -> u64 {
         let applied = self.images.borrow().applied().map_or(0, |it| it.index);
-        self.log
-            .health()
-            .faults()
-            .halt
-            .as_ref()
-            .map_or(applied, |halt| halt.index.saturating_sub(1))
+        let faults = self.log.health().faults();
+        faults.halt.as_ref().map_or(applied, |halt| halt.index.saturating_sub(1))
     }
 
     /// The floor, while this node's state is below it.

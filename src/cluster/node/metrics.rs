@@ -114,7 +114,8 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     fn add_log(&self, to: &mut Scrape, committed: u64) {
-        let (log, timings) = (self.log_status(), &self.parts.setup.timings);
+        let log = self.started().map(|it| it.view.log_status()).unwrap_or_default();
+        let timings = &self.parts.setup.timings;
         // The log status may be slightly older than the cluster status. But every committed entry
         // is in the log.
         let last = log.last.max(committed);

@@ -139,8 +139,8 @@ pub use service::{LeaderService, ServiceFuture};
 pub use setup::PROPOSALS_MAX;
 use setup::{InProgress, Setup};
 use started::StartedNode;
+pub(crate) use status::NodeStatus;
 pub use status::{ClusterStatus, MemberStatus, PendingUpgrade, Role};
-pub(crate) use status::{LogStatus, NodeStatus};
 use timing::RETRY_PAUSE;
 pub use timing::{CLOCK_LEAD_MAX, REQUEST_DEADLINE};
 #[cfg(feature = "http")]
@@ -272,11 +272,6 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// The id of this process: [`NodeOptions::instance`].
     pub(crate) fn instance(&self) -> Uuid {
         self.parts.setup.instance
-    }
-
-    /// The limits on the connections that this node accepts.
-    pub(crate) fn connection_limits(&self) -> ConnectionLimits {
-        self.parts.setup.options.connections
     }
 
     /// The limit on the size of the state while this node leads: [`NodeOptions::quota`].
@@ -460,12 +455,8 @@ impl<E: Env, M: Machine> Node<E, M> {
     #[must_use]
     #[doc(hidden)]
     pub fn image(&self) -> Option<AppliedStateRef<E, M>> {
-        self.shown_image().map(typed_image::<E, M>)
-    }
-
-    fn shown_image(&self) -> Option<AnyImageRef<E>> {
         let member = self.member()?;
-        member.shown(member.image()).ok()
+        member.shown(member.image()).ok().map(typed_image::<E, M>)
     }
 
     fn any_image(&self) -> Option<AnyImageRef<E>> {
@@ -572,12 +563,6 @@ impl<E: Env, M: Machine> Node<E, M> {
     #[must_use]
     pub fn status(&self) -> ClusterStatus {
         self.started().map_or_else(|| ClusterStatus::starting(self.id()), |it| it.view.status())
-    }
-
-    /// The log of this node, and the counters of its work. All are 0 before the node has opened its
-    /// directory.
-    pub(crate) fn log_status(&self) -> LogStatus {
-        self.started().map(|it| it.view.log_status()).unwrap_or_default()
     }
 
     /// Whether this node is a member, knows a live leader, has applied all entries that it knows to

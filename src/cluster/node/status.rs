@@ -225,7 +225,7 @@ pub enum Role {
 
 /// A node's log, and the counters of its work. `/metrics` shows them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LogStatus {
+pub(super) struct LogStatus {
     /// The index of the last entry.
     pub last: u64,
     /// The last index in the snapshot.
@@ -306,7 +306,6 @@ impl<E: Env> ClusterView<E> {
         let committed = metrics.local_committed.max(applied);
         ClusterStatus {
             cluster_id: Some(self.member.identity.cluster),
-            node: self.member.id(),
             leader,
             term: metrics.current_term,
             committed: committed.index().unwrap_or(0),
@@ -314,13 +313,10 @@ impl<E: Env> ClusterView<E> {
             active_version: active.map(|active| active.version),
             permanent_id: active
                 .map(|active| active.permanent_id().unwrap_or(self.member.identity.cluster)),
-            problems: Vec::new(),
-            warnings: Vec::new(),
-            upgrade: None,
+            ..ClusterStatus::starting(self.member.id())
         }
     }
 
-    /// See [`Node::log_status`](super::Node::log_status).
     pub(super) fn log_status(&self) -> LogStatus {
         let metrics = self.member.raft.metrics();
         let metrics = metrics.borrow_watched();

@@ -131,16 +131,8 @@ impl<A, E: Env> Remote<A, E> {
     ///
     /// When `addrs` is empty.
     pub fn in_env(env: E, addrs: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        Self::with_pool(
-            env,
-            Pool::new(
-                addrs
-                    .into_iter()
-                    .map(|it| it.into().trim().trim_end_matches('/').to_owned())
-                    .collect(),
-            )
-            .learning(),
-        )
+        let addrs = addrs.into_iter().map(|it| it.into().trim().trim_end_matches('/').to_owned());
+        Self::with_pool(env, Pool::new(addrs.collect()).learning())
     }
 
     /// A client that asks only the nodes at `addrs`.

@@ -109,23 +109,14 @@ impl<E: Env> Writes<E> {
     }
 
     pub(in crate::node) fn log_bytes(&self) -> u64 {
-        self.member
-            .log
-            .appended()
-            .bytes()
-            .saturating_sub(self.member.log.health().snapshotted_bytes.load(Relaxed))
+        let log = &self.member.log;
+        log.appended().bytes().saturating_sub(log.health().snapshotted_bytes.load(Relaxed))
     }
 
     /// Fails if the log is full, because no snapshot can shorten it.
     pub(in crate::node) fn check_log_room(&self) -> Result<(), ProposeError> {
-        let bytes_max = self
-            .member
-            .setup
-            .options
-            .raft
-            .log_segment_bytes
-            .saturating_mul(LOG_SEGMENTS_MAX)
-            .min(LOG_BYTES_MAX / 2);
+        let segment_bytes = self.member.setup.options.raft.log_segment_bytes;
+        let bytes_max = segment_bytes.saturating_mul(LOG_SEGMENTS_MAX).min(LOG_BYTES_MAX / 2);
         match &self.member.log.health().faults().flaw {
             Some(flaw) if self.log_bytes() >= bytes_max => {
                 Err(ProposeError::MachineFault(format!(
