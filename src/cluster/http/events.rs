@@ -26,10 +26,14 @@ pub fn stream(body: Body) -> Response {
 /// events, a 503 becomes a stream with one event, `end`. The browser then connects again.
 pub fn refusal(request: &HeaderMap, problem: Problem) -> Response {
     let is_event_source = request.get(header::ACCEPT).is_some_and(|accept| accept == MEDIA_TYPE);
-    let fields = json!(problem);
-    if !is_event_source || fields["status"] != StatusCode::SERVICE_UNAVAILABLE.as_u16() {
+    if !is_event_source || json!(problem)["status"] != StatusCode::SERVICE_UNAVAILABLE.as_u16() {
         return problem.into_response();
     }
-    let data = json!({ "reason": fields["detail"], "code": fields["code"] });
-    stream(format!("retry: 1000\nevent: end\ndata: {data}\n\n").into())
+    stream(format!("retry: 1000\n{}", end(&problem)).into())
+}
+
+/// The last message of a stream that cannot go on at this node.
+pub(crate) fn end(problem: &Problem) -> String {
+    let data = json!({ "reason": problem.detail(), "code": problem.code_name() });
+    format!("event: end\ndata: {data}\n\n")
 }

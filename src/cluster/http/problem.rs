@@ -184,10 +184,7 @@ impl From<MemberError> for Problem {
                 let detail = format!("the cluster has no node {id}; /cluster lists its nodes");
                 Self::new(Code::UNKNOWN_MEMBER, detail)
             }
-            MemberError::LastVoter(id) => {
-                let detail = format!("node {id} is the last voter, and a cluster needs one");
-                Self::new(Code::LAST_VOTER, detail)
-            }
+            MemberError::LastVoter(_) => Self::new(Code::LAST_VOTER, error.to_string()),
             MemberError::NotVoter(id) => {
                 let detail = format!("node {id} does not vote yet, and only a voter can lead");
                 Self::new(

@@ -138,9 +138,7 @@ impl<E: Env> ReadBarrier<E> {
 
     pub(super) fn is_confirmed(&self) -> bool {
         let confirmed = *self.confirmed.lock();
-        confirmed.is_some_and(|at| {
-            rt::now::<E>() < at + self.member.setup.options.raft.stretch(CONFIRMATION)
-        })
+        confirmed.is_some_and(|at| rt::now::<E>() < at + self.member.stretch(CONFIRMATION))
     }
 
     /// Waits for a linearizable read.

@@ -13,7 +13,7 @@ use super::clock::wall;
 use super::error::{BackupError, ReadError};
 use super::log_lines::LogLine;
 use super::member::Member;
-use super::rare_events::TimedEvent;
+use super::rare_events::{TimedEvent, millis_of};
 use super::status::ClusterStatus;
 use crate::env::{Env, rt};
 use crate::raft::{EntryId, LogEntry, wire};
@@ -90,16 +90,15 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// This node's part of a report. The problems quote no error of the service's code.
     pub(crate) fn report(&self) -> NodeReport {
         let options = &self.parts.setup.options;
-        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let settings = ReportedSettings {
-            heartbeat_millis: millis(options.raft.heartbeat_interval),
+            heartbeat_millis: millis_of(options.raft.heartbeat_interval),
             snapshot_entries: options.raft.snapshot_entries,
             log_entries_kept: options.raft.log_entries_kept,
             log_segment_bytes: options.raft.log_segment_bytes,
             snapshot_chunk_bytes: options.raft.snapshot_chunk_bytes,
             quota: options.quota,
             http_connections: options.connections.http,
-            upgrade_after_millis: millis(options.upgrade_after),
+            upgrade_after_millis: millis_of(options.upgrade_after),
             hold_version: options.hold_version,
             ensemble: options.ensemble.clone(),
             non_voter: options.non_voter,

@@ -11,6 +11,7 @@ use openraft::AsyncRuntime;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft_rt::{Select3, Select4};
 
+use super::clock::wall;
 use super::error::RunError;
 use super::membership::Applicant;
 use super::setup::Setup;
@@ -292,9 +293,7 @@ impl<E: Env> StartedNode<E> {
         let mut roles = self.member.roles.clone();
         loop {
             let vote = roles.latest().vote;
-            let now =
-                u64::try_from(self.member.setup.env.wall_clock().as_micros()).unwrap_or(u64::MAX);
-            let (leader, now) = (vote.leader_id, yakt_base::machine::Timestamp::from_micros(now));
+            let (leader, now) = (vote.leader_id, wall(&self.member.setup.env));
             self.member.setup.elections.note(leader.term, leader.voted_for, vote.committed, now);
             if roles.changed().await.is_err() {
                 break;

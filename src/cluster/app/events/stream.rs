@@ -12,7 +12,6 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use futures_util::{StreamExt, stream};
 use serde::Deserialize;
-use serde_json::json;
 use yakt_base::machine::{CallerId, Replicated};
 use yakt_base::probe::buggify;
 
@@ -78,7 +77,7 @@ async fn open<E: Env, A: Events>(
         let mut feed = feed?;
         Some(match feed.next().await {
             Ok(piece) => (piece, Some(feed)),
-            Err(problem) => (end(&problem), None),
+            Err(problem) => (http::events::end(&problem), None),
         })
     });
     let pieces = stream::iter([first]).chain(later).map(Ok::<_, Infallible>);
@@ -98,15 +97,6 @@ fn position_in(head: &Parts) -> Result<Option<EventPosition>, Problem> {
         (None, None) => return Ok(None),
     };
     text.parse().map(Some).map_err(|why| Problem::new(code, format!("{name}: {why}")))
-}
-
-/// The last message of a stream that cannot go on at this node.
-fn end(problem: &Problem) -> String {
-    let fields = json!(problem);
-    format!(
-        "event: end\ndata: {}\n\n",
-        json!({ "reason": fields["detail"], "code": fields["code"] })
-    )
 }
 
 impl<E: Env, A: Events> Feed<E, A> {

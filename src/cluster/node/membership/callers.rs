@@ -5,11 +5,13 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::io::AsyncWriteExt;
 use tokio::sync::{Semaphore, mpsc};
 
 use crate::env::{Env, Listener, rt};
 use crate::node::timing::RETRY_PAUSE;
-use crate::raft::network::Entrance;
+use crate::raft::network::message::{Call, Hello, Request, Response, Return};
+use crate::raft::network::{Entrance, HELLO_BYTES_MAX, frame};
 use crate::transport::Wire;
 
 /// Largest number of connections that are served at the same time. A cluster has only a few
@@ -52,5 +54,22 @@ where
             rt::race::<E, _, _>(alive.closed(), hearing).await;
             drop(permit);
         });
+    }
+}
+
+/// Gives each call on `stream` its `answer`. A call may have `bytes_max` bytes.
+pub(super) async fn answer_calls<E: Env>(
+    mut stream: Wire<E::Stream>,
+    bytes_max: usize,
+    answer: impl Fn(&Hello, &Request<E>) -> Response<E>,
+) {
+    let Ok(Some(hello)) = frame::read::<Hello>(&mut stream, HELLO_BYTES_MAX).await else { return };
+    // The caller closes the connection after an error, and calls again.
+    while let Ok(Some(call)) = frame::read::<Call<E>>(&mut stream, bytes_max).await {
+        let response = answer(&hello, &call.request);
+        let Ok(frame) = frame::encode(&Return { number: call.number, response }) else { return };
+        if stream.write_all(&frame).await.is_err() || stream.flush().await.is_err() {
+            return;
+        }
     }
 }

@@ -33,13 +33,12 @@
 use std::io;
 use std::time::Duration;
 
-use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
 use super::OwnMembership;
 use super::answers::{Answers, describe};
-use super::callers::hear_callers;
+use super::callers::{answer_calls, hear_callers};
 use super::join::JOIN_PAUSE;
 use super::waiting::Waiting;
 use crate::env::Env;
@@ -48,7 +47,7 @@ use crate::node::error::RunError;
 use crate::node::setup::Setup;
 use crate::node::timing::{IDENTIFY_LIMIT, LISTEN_HEARTBEATS};
 use crate::quiet::Quiet;
-use crate::raft::network::message::{Call, Hello, Request, Response, Return};
+use crate::raft::network::message::{Hello, Request, Response};
 use crate::raft::network::{Entrance, HELLO_BYTES_MAX, ask, frame};
 use crate::raft::{NodeId, Peer};
 use crate::transport::{Untrusted, Wire};
@@ -211,21 +210,13 @@ impl<E: Env> OwnMembership<E> {
 }
 
 /// Tells a caller that this node is also waiting for a cluster.
-async fn say_waiting<E: Env>(mut stream: Wire<E::Stream>, own: Waiting) {
-    let Ok(Some(hello)) = frame::read::<Hello>(&mut stream, HELLO_BYTES_MAX).await else { return };
-    // The caller closes the connection after an error, and calls again.
-    while let Ok(Some(call)) = frame::read::<Call<E>>(&mut stream, HELLO_BYTES_MAX).await {
-        let reason = own.to_string();
-        let response = match hello.to {
-            // This node's directory is empty: it is not the member that the caller expects.
-            Some(_) => Response::Misdirected(reason),
-            None => Response::<E>::Unavailable(reason),
-        };
-        let Ok(frame) = frame::encode(&Return { number: call.number, response }) else { return };
-        if stream.write_all(&frame).await.is_err() || stream.flush().await.is_err() {
-            return;
-        }
-    }
+async fn say_waiting<E: Env>(stream: Wire<E::Stream>, own: Waiting) {
+    let answer = |hello: &Hello, _: &Request<E>| match hello.to {
+        // This node's directory is empty: it is not the member that the caller expects.
+        Some(_) => Response::Misdirected(own.to_string()),
+        None => Response::Unavailable(own.to_string()),
+    };
+    answer_calls::<E>(stream, HELLO_BYTES_MAX, answer).await;
 }
 
 /// Waits until a caller at `listener` expects to reach `node` as a member of the caller's cluster.

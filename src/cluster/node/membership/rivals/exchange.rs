@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use tokio::io::AsyncWriteExt;
 use yakt_base::codec;
 
 use super::card::{Card, Ruling, Stage};
@@ -14,11 +13,11 @@ use super::{ASK_PAUSE, Knowledge, Rival, SETTLED_AFTER, SETTLED_PAUSE};
 use crate::env::{Env, rt};
 use crate::node::error::RunError;
 use crate::node::membership::Rivals;
-use crate::node::membership::callers::hear_callers;
+use crate::node::membership::callers::{answer_calls, hear_callers};
 use crate::node::timing::IDENTIFY_LIMIT;
 use crate::raft::config::STRANGER_BYTES_MAX;
-use crate::raft::network::message::{CARD_PREFIX, Call, Hello, Request, Response, Return};
-use crate::raft::network::{HELLO_BYTES_MAX, ask, frame};
+use crate::raft::network::ask;
+use crate::raft::network::message::{CARD_PREFIX, Hello, Request, Response};
 use crate::raft::storage::Origin;
 use crate::transport::Wire;
 
@@ -33,24 +32,15 @@ impl<E: Env> Rivals<E> {
         }
     }
 
-    async fn answer_only_cards(self: Arc<Self>, mut stream: Wire<E::Stream>) {
-        let Ok(Some(_)) = frame::read::<Hello>(&mut stream, HELLO_BYTES_MAX).await else { return };
-        // The caller closes the connection after an error, and calls again.
-        while let Ok(Some(call)) = frame::read::<Call<E>>(&mut stream, STRANGER_BYTES_MAX).await {
-            let response = match call.request.card() {
-                Some(card) => self.answer_card(card),
-                None => Response::Unavailable(format!(
-                    "node {} was restored or recovered, and looks for other such nodes",
-                    self.member.id()
-                )),
-            };
-            let Ok(frame) = frame::encode(&Return { number: call.number, response }) else {
-                return;
-            };
-            if stream.write_all(&frame).await.is_err() || stream.flush().await.is_err() {
-                return;
-            }
-        }
+    async fn answer_only_cards(self: Arc<Self>, stream: Wire<E::Stream>) {
+        let answer = |_: &Hello, request: &Request<E>| match request.card() {
+            Some(card) => self.answer_card(card),
+            None => Response::Unavailable(format!(
+                "node {} was restored or recovered, and looks for other such nodes",
+                self.member.id()
+            )),
+        };
+        answer_calls::<E>(stream, STRANGER_BYTES_MAX, answer).await;
     }
 
     pub(in crate::node) fn answer_card(&self, bytes: &[u8]) -> Response<E> {
