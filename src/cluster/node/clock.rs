@@ -19,19 +19,18 @@
 //! - A wall clock that is more than [`CLOCK_LEAD_MAX`] ahead of the clocks of a majority of the
 //!   voters is wrong. The leader uses the majority's time instead. The leader asks the voters for
 //!   their clocks whenever it proves its leadership (see `leadership::proof`). Until a majority has
-//!   answered, only the estimate moves cluster time. Before this rule, each new leader with a fast
-//!   clock could move cluster time further ahead. (Found by simulation: swarm, seed 5200000024.)
+//!   answered, only the estimate moves cluster time. Without this rule, each new leader with a fast
+//!   clock could move cluster time further ahead.
 //! - A wall clock that is more than [`CLOCK_LEAD_MAX`] behind is also wrong. The first command of a
 //!   cluster sets cluster time. If the clock of the first leader were years behind, the next leader
 //!   would move cluster time forward by years, and all idempotency keys would expire. So a leader
-//!   asks the voters for their clocks before it proposes its first command. (Found by simulation:
-//!   swarm, seed 8500000164.)
+//!   asks the voters for their clocks before it proposes its first command.
 //!
 //! Every new leader asks the voters for their clocks, not just the cluster's first leader. After an
 //! outage of all nodes, a leader's estimate continues from the last stamp before the outage. If the
 //! leader did not know the voters' clocks, its first commands would have stamps from the beginning
 //! of the outage. Later, cluster time would jump over the outage, and the idempotency keys of these
-//! commands would expire too early. (Found by simulation: swarm, seed 80000001764.)
+//! commands would expire too early.
 //!
 //! The same happens if the machine of a leader was suspended, because the estimate does not advance
 //! during a suspension. A leader whose own clock has jumped therefore asks the voters again.
@@ -158,7 +157,7 @@ impl<I: openraft::Instant> Clocks<I> {
     /// of a majority are not known. `own` is the id and the clock of this node.
     ///
     /// `voters` has one set, or two in a joint membership. A majority of each set must have reached
-    /// the time, as for a commit. (Found by simulation: fleet, seed 122900003042.)
+    /// the time, as for a commit.
     pub(super) fn majority(
         &self,
         term: Term,

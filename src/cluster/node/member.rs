@@ -103,7 +103,6 @@ impl<E: Env> Member<E> {
         self.images.borrow().state().active().version
     }
 
-    /// The versions that this node supports.
     pub(super) fn supported(&self) -> Versions {
         self.setup.supported()
     }
@@ -164,7 +163,6 @@ impl<E: Env> Member<E> {
 
 /// The leader, and the progress of this leader's followers.
 impl<E: Env> Member<E> {
-    /// The term of this node.
     pub(super) fn term(&self) -> Term {
         self.roles.latest().vote.leader_id.term
     }

@@ -90,7 +90,6 @@ impl<E: Env> Setup<E> {
         self.options.id
     }
 
-    /// The versions that this node supports.
     pub(super) fn supported(&self) -> Versions {
         let all = self.machine.versions();
         self.options.newest_version.map_or(all, |newest| all.up_to(newest))
@@ -149,7 +148,6 @@ impl<E: Env> Setup<E> {
         (!self.is_stopping()).then_some(request)
     }
 
-    /// Asks the node to stop.
     pub(super) fn stop(&self) {
         self.stop.send_replace(true);
     }

@@ -90,9 +90,8 @@ pub(super) const SURVEY_PAUSE: Duration = Duration::from_secs(5);
 
 /// A reading of a voter's clock is ignored once it is older than this.
 ///
-/// Before this limit existed, the last reading of an unreachable node counted forever, even if its
-/// clock had been years ahead only for a moment. Two other wrong clocks then sufficed for a
-/// majority. (Found by simulation: swarm, seed 45.)
+/// Otherwise the last reading of an unreachable node would count forever, even if its clock had
+/// been years ahead only for a moment. Two other wrong clocks would then suffice for a majority.
 pub(super) const READING_AGE_MAX: Duration = Duration::from_secs(7);
 
 /// Largest difference between a leader's clock and the clock of a majority of the voters. A clock

@@ -74,7 +74,7 @@ impl<E: Env> Leadership<E> {
     ///
     /// A leader that cannot replicate may be the only node that knows the last membership. So a
     /// majority of the last committed membership is also enough. Each membership gets its own
-    /// `limit`. (Found by simulation: fleet, seed 122900005149.)
+    /// `limit`.
     ///
     /// If only some followers know the last membership, the election may fail after all. Then the
     /// leader pauses in vain, which delays writes by at most one pause.
@@ -185,9 +185,7 @@ impl<E: Env> Leadership<E> {
         }
         let member = Arc::clone(&self.member);
         // All waiting callers share one request to openraft. When openraft shuts down, it logs an
-        // error for each pending request. Before the callers shared a request, a node that shut
-        // down after being paused logged 70 such errors. (Found by simulation: swarm, seeds
-        // 9300001897 and 218.)
+        // error for each pending request.
         let ballot = self.ballot.join::<E, _>(move || {
             let member = member.clone();
             async move { member.raft.with_raft_state(|state| *state.vote_ref()).await.ok() }

@@ -8,7 +8,7 @@
 //! Slow links have the same effect. openraft accepts a write only within the leader's lease. Once a
 //! majority answers a heartbeat, the lease runs from the time that heartbeat was sent. If a round
 //! trip takes longer than the lease, the leader refuses every write. Its followers still hear from
-//! it, so they start no election. (Found by simulation: swarm, seed 10000000476.)
+//! it, so they start no election.
 //!
 //! So a leader *stalls* if it has appended entries and committed none for [`STALL_LIMIT`], or if it
 //! has had no lease for that long. From then on, `/readyz` answers 503 on every node. The leader

@@ -142,8 +142,7 @@ impl<E: Env> MemberChanges<E> {
     /// the membership. Returns a refusal if that fails. Called while this leader is the only voter.
     ///
     /// A sole voter commits its own address unchecked, even if other machines cannot reach that
-    /// address. A second voter could then not call the leader. (Found by simulation: swarm, seed
-    /// 9900000941.)
+    /// address. A second voter could then not call the leader.
     pub(super) async fn objection_to_own_address(
         &self,
         node: NodeId,

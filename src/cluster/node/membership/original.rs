@@ -37,8 +37,7 @@
 //!   leader refuses it, or the original detects that another process has taken its place (see
 //!   `removed`). Until then, both may vote.
 //! - The same happens if the copy was made after the original moved, but before the new address was
-//!   in its log. Such a copy pings only the old address. (Found by simulation: swarm, seed
-//!   6000000913.)
+//!   in its log. Such a copy pings only the old address.
 //! - A copy that is older than its original lacks entries that the original acknowledged.
 
 use super::OwnMembership;

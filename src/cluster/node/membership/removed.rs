@@ -36,7 +36,7 @@ const CHECK_PAUSE: Duration = Duration::from_millis(500);
 impl<E: Env> OwnMembership<E> {
     /// Keeps this node a voter after it has joined. Returns when the node is no longer a member.
     ///
-    /// The node may find that it is a learner (found by simulation: swarm, seed 778):
+    /// The node may find that it is a learner:
     ///
     /// 1. It is removed, but does not learn of its removal.
     /// 2. It is started again, asks to join, and is stopped before the answer. The leader has made
