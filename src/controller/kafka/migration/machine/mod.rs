@@ -228,8 +228,8 @@ impl Work {
         }
     }
 
-    /// Only the winner of a claim serves it. In a takeover, that must be this very process (rule
-    /// 4).
+    /// Only the winner of a claim serves it. In a takeover, that must be this very process
+    /// (rule 4).
     fn pursue(claim: Claim, direction: Direction, cx: &mut Context<'_>) -> Self {
         let has_won = direction == Direction::Handback || cx.news.readings(claim.epoch).is_some();
         if claim.node == cx.own.node && has_won {
