@@ -1,7 +1,6 @@
 //! The options of a listener that has the security of one of Kafka's.
 
 use std::collections::BTreeMap;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 
 use yakt_base::access::Secret;
 use yakt_cluster::env::Env;
@@ -115,7 +114,3 @@ impl ListenerSecurity {
         }
     }
 }
-
-// `KafkaOptions` promises these. Its owner cannot reach the closure inside `TlsOptions`.
-impl UnwindSafe for ListenerSecurity {}
-impl RefUnwindSafe for ListenerSecurity {}
