@@ -84,32 +84,24 @@ impl<E: Env> Dialer<E> {
         transport: &Transport,
         login: Option<&SaslLogin>,
     ) -> Result<Link<E>, String> {
-        let late = || format!("cannot connect to {addr} within {CONNECT_LIMIT:?}");
-        rt::timeout::<E, _>(CONNECT_LIMIT, Box::pin(self.open_link(addr, transport, login)))
-            .await
-            .ok_or_else(late)?
-    }
-
-    async fn open_link(
-        &self,
-        addr: &str,
-        transport: &Transport,
-        login: Option<&SaslLogin>,
-    ) -> Result<Link<E>, String> {
         let env = self.local.node().env();
-        let failed = |error| format!("cannot connect to {addr}: {error}");
-        let stream = rt::dial(env, addr).await.map_err(failed)?;
-        let stream = transport
-            .open(stream, addr)
-            .await
-            .map_err(|error| format!("TLS with {addr} failed: {error}; {ADVICE}"))?;
-        let mut link = Link { stream, addr: addr.to_owned(), correlation_id: 0 };
-        if let Some(login) = login {
-            link.sign_in(env, login).await.map_err(|why| {
-                format!("cannot sign in at {addr} as {}: {why}", quoted(&login.user))
-            })?;
-        }
-        Ok(link)
+        let opening = async {
+            let failed = |error| format!("cannot connect to {addr}: {error}");
+            let stream = rt::dial(env, addr).await.map_err(failed)?;
+            let stream = transport
+                .open(stream, addr)
+                .await
+                .map_err(|error| format!("TLS with {addr} failed: {error}; {ADVICE}"))?;
+            let mut link = Link { stream, addr: addr.to_owned(), correlation_id: 0 };
+            if let Some(login) = login {
+                link.sign_in(env, login).await.map_err(|why| {
+                    format!("cannot sign in at {addr} as {}: {why}", quoted(&login.user))
+                })?;
+            }
+            Ok(link)
+        };
+        let late = || format!("cannot connect to {addr} within {CONNECT_LIMIT:?}");
+        rt::timeout::<E, _>(CONNECT_LIMIT, Box::pin(opening)).await.ok_or_else(late)?
     }
 
     pub(super) async fn calling_transport(

@@ -10,25 +10,12 @@ use yakt_metadata::limits::LOG_DIRS_MAX;
 use yakt_metadata::{BrokerId, State};
 
 use super::BrokerClient;
+use crate::kafka::protocol::code;
 use crate::kafka::protocol::logs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
-use crate::kafka::protocol::{Request, code};
 use crate::service::{Depth, Disks, Reach, StoredReplica, Volume};
 
 /// Longest wait for an answer. Callers may give up earlier.
 const CALL_LIMIT: Duration = Duration::from_secs(5);
-
-impl<E: Env> BrokerClient<E> {
-    async fn ask_broker<R: Request + Sync>(
-        &self,
-        state: &State,
-        broker: BrokerId,
-        request: &R,
-        version: i16,
-    ) -> Result<R::Response, String> {
-        let mut link = self.link_to_broker(state, broker).await?;
-        link.call(request, version, CALL_LIMIT).await
-    }
-}
 
 impl<E: Env> Reach for BrokerClient<E> {
     fn disks(&self, broker: BrokerId, depth: Depth) -> ServiceFuture<'_, Result<Disks, String>> {
@@ -39,11 +26,9 @@ impl<E: Env> Reach for BrokerClient<E> {
             let version = if cordoned.is_some_and(|it| !it.is_empty()) { 5 } else { 4 };
             let request =
                 DescribeLogDirsRequest { topics: (depth == Depth::Volumes).then(Vec::new) };
-            disks(
-                state,
-                state.last_stamp(),
-                &self.ask_broker(state, broker, &request, version).await?,
-            )
+            let mut link = self.link_to_broker(state, broker).await?;
+            let answer = link.call(&request, version, CALL_LIMIT).await?;
+            disks(state, state.last_stamp(), &answer)
         })
     }
 }

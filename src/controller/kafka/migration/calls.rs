@@ -259,16 +259,6 @@ impl<E: Env> KafkaQuorum<E> {
         Self { local: Arc::clone(local), dialer: Dialer::new(local) }
     }
 
-    /// One call on a connection of its own.
-    pub(super) async fn ask<R: Request<Response: Send> + Sync>(
-        &self,
-        addr: &str,
-        request: &R,
-        version: i16,
-    ) -> Result<R::Response, String> {
-        Peer::new(self, addr.to_owned()).call(request, version).await
-    }
-
     pub(super) fn known_cluster_id(&self) -> Option<String> {
         let stored = self
             .local

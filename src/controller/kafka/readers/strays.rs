@@ -43,16 +43,6 @@ impl<I: openraft::Instant> Strays<I> {
         self.0.lock().remove(&broker);
     }
 
-    /// The time since the first call after the last fetch of `replica`, within `epoch`.
-    fn silence(&self, replica: i32, epoch: i32, now: I) -> Duration {
-        let mut all = self.0.lock();
-        let stray = all.entry(replica).or_insert(Stray { since: now, epoch, patience: PATIENCE });
-        if stray.epoch != epoch {
-            (stray.since, stray.epoch) = (now, epoch);
-        }
-        now.saturating_duration_since(stray.since)
-    }
-
     pub(in crate::kafka) fn hurry(&self, broker: i32) {
         if let Some(stray) = self.0.lock().get_mut(&broker) {
             stray.patience = stray.patience.min(URGENT_PATIENCE_MAX);
@@ -61,9 +51,12 @@ impl<I: openraft::Instant> Strays<I> {
 
     /// Notes a heartbeat while this node leads in `epoch`. Returns whether to raise the epoch.
     pub(in crate::kafka) fn beat(&self, broker: i32, epoch: i32, now: I) -> bool {
-        let silence = self.silence(broker, epoch, now);
         let mut all = self.0.lock();
-        if all.get(&broker).is_none_or(|stray| silence < stray.patience) {
+        let stray = all.entry(broker).or_insert(Stray { since: now, epoch, patience: PATIENCE });
+        if stray.epoch != epoch {
+            (stray.since, stray.epoch) = (now, epoch);
+        }
+        if now.saturating_duration_since(stray.since) < stray.patience {
             return false;
         }
         // One new epoch serves all brokers.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use yakt_cluster::env::{Env, rt};
 use yakt_cluster::node::Consistency;
-use yakt_metadata::{ScramMechanism, State};
+use yakt_metadata::ScramMechanism;
 
 use crate::kafka::fault::{Fault, verdict};
 use crate::kafka::local::LocalController;
@@ -162,7 +162,11 @@ impl<E: Env> SignIn<E> {
     ) -> Result<Vec<Credential>, Fault> {
         let view = self.local.service().read(consistency).await;
         let view = view.map_err(|_| failed("the node cannot check the password yet; try again"))?;
-        Ok(credentials(&view.state, user))
+        let found = ScramMechanism::ALL.into_iter().filter_map(|mechanism| {
+            let key = (user.to_owned(), mechanism);
+            view.state.kafka()?.security.scram.get(&key).cloned().map(|keys| (key, keys))
+        });
+        Ok(found.collect())
     }
 
     /// The credential of `user` that fits `password`. This node's own state may lack a new one.
@@ -197,14 +201,6 @@ fn fitting(known: Vec<Credential>, password: &str) -> Option<Credential> {
     known.into_iter().find(|((_, mechanism), keys)| {
         mechanism.derive(password.as_bytes(), keys.salt.clone(), keys.iterations) == *keys
     })
-}
-
-fn credentials(state: &State, user: &str) -> Vec<Credential> {
-    let found = ScramMechanism::ALL.into_iter().filter_map(|mechanism| {
-        let key = (user.to_owned(), mechanism);
-        state.kafka()?.security.scram.get(&key).cloned().map(|keys| (key, keys))
-    });
-    found.collect()
 }
 
 fn failed(message: &str) -> Fault {

@@ -11,13 +11,11 @@ use std::time::Duration;
 use futures_util::future::join;
 use parking_lot::Mutex;
 use yakt_cluster::env::{Env, rt};
-use yakt_cluster::node::REQUEST_DEADLINE;
-use yakt_cluster::node::Term;
-use yakt_metadata::Uuid;
-use yakt_metadata::{BrokerId, Command, Fallbacks, KafkaMode, Phase, State};
+use yakt_cluster::node::{REQUEST_DEADLINE, Term};
+use yakt_metadata::{BrokerId, Command, Fallbacks, KafkaMode, Phase, State, Uuid};
 
 use self::settings::Settings;
-use super::calls::KafkaQuorum;
+use super::calls::{KafkaQuorum, Peer};
 use crate::kafka::items::each;
 use crate::kafka::local::LocalController;
 use crate::kafka::options::KafkaOptions;
@@ -216,20 +214,19 @@ impl<E: Env> SettingsInquiry<E> {
         let asking = async {
             let mut failure = String::new();
             for addr in &process.addrs {
-                failure =
-                    match self.quorum.ask(addr, &request, 4).await.map(|mut it| it.resources.pop())
-                    {
-                        Ok(Some(it)) if it.error == code::NONE => {
-                            return Ok(Some(Settings::described(it.configs)));
-                        }
-                        Ok(Some(it)) if it.error == code::CLUSTER_AUTHORIZATION_FAILED => {
-                            return Ok(None);
-                        }
-                        Ok(_) => {
-                            format!("{addr} does not show the settings of the id {}", process.id)
-                        }
-                        Err(error) => error,
-                    };
+                let answer = Peer::new(&self.quorum, addr.clone()).call(&request, 4).await;
+                failure = match answer.map(|mut it| it.resources.pop()) {
+                    Ok(Some(it)) if it.error == code::NONE => {
+                        return Ok(Some(Settings::described(it.configs)));
+                    }
+                    Ok(Some(it)) if it.error == code::CLUSTER_AUTHORIZATION_FAILED => {
+                        return Ok(None);
+                    }
+                    Ok(_) => {
+                        format!("{addr} does not show the settings of the id {}", process.id)
+                    }
+                    Err(error) => error,
+                };
             }
             Err(failure)
         };
