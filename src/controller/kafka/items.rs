@@ -21,6 +21,14 @@ pub(super) fn repeated<K: Ord>(keys: impl Iterator<Item = K>) -> BTreeSet<K> {
     keys.filter_map(|key| seen.replace(key)).collect()
 }
 
+/// Keeps only the first item with each key. Returns the [`repeated`] keys.
+pub(super) fn remove_repeats<T, K: Ord>(items: &mut Vec<T>, key: impl Fn(&T) -> K) -> BTreeSet<K> {
+    let twice = repeated(items.iter().map(&key));
+    let mut seen = BTreeSet::new();
+    items.retain(|item| seen.insert(key(item)));
+    twice
+}
+
 /// The outputs of `work` for the items of all `groups`, in the same groups.
 pub(super) async fn each_in_groups<K: Clone, T, F: Future>(
     groups: Vec<(K, Vec<T>)>,

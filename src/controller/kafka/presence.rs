@@ -12,7 +12,7 @@ use yakt_metadata::{
 
 use super::local::{LocalController, Trouble};
 use super::log::LogServer;
-use crate::service::{ServiceError, WriteOptions};
+use crate::service::ServiceError;
 
 /// Pause between two looks at the cluster.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -70,10 +70,7 @@ impl<'a, E: Env> Presence<'a, E> {
             drop(view);
             pause = INTERVAL;
             let Some(change) = change else { continue };
-            match (
-                self.local.service().write(change.clone(), WriteOptions::default()).await,
-                change,
-            ) {
+            match (self.local.propose(change.clone()).await, change) {
                 (Ok(_), _) => pause = FIRST_INTERVAL,
                 (Err(ServiceError::Rejected(refusal)), Command::Announce(_))
                     if refusal.code != RejectionCode::NotInControl =>

@@ -1,7 +1,7 @@
 //! The requests that change the SCRAM credentials and the quotas of clients. Brokers answer the
 //! requests that show them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use yakt_cluster::env::Env;
 use yakt_metadata::security::clients::{check_quotas, scram_keys};
@@ -9,7 +9,7 @@ use yakt_metadata::{Command, QuotaEntity, ScramKeys, ScramMechanism};
 
 use super::AdminRequests;
 use crate::kafka::fault::{Fault, verdict};
-use crate::kafka::items::{each, repeated};
+use crate::kafka::items::{each, remove_repeats};
 use crate::kafka::protocol::admin::NamedResult;
 use crate::kafka::protocol::code;
 use crate::kafka::protocol::security::{
@@ -96,9 +96,7 @@ impl<E: Env> AdminRequests<E> {
     ) -> AlterClientQuotasResponse {
         let admitted = &self.access.lead_for(call, acl::ALTER_CONFIGS).map(drop);
         let AlterClientQuotasRequest { mut entries, validate_only } = request;
-        let (twice, mut seen) =
-            (&repeated(entries.iter().map(|it| entity(&it.entity))), BTreeSet::new());
-        entries.retain(|it| seen.insert(entity(&it.entity)));
+        let twice = &remove_repeats(&mut entries, |it| entity(&it.entity));
         let entries = each(entries, |entry: QuotaEntry| async move {
             let altered = async {
                 admitted.clone()?;

@@ -1,6 +1,6 @@
 //! The requests that show and change configs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use yakt_base::quote::quoted;
 use yakt_cluster::env::{Env, Pauses};
@@ -15,7 +15,7 @@ use super::AdminRequests;
 use super::topics::topic_id;
 use crate::kafka::access::{CLUSTER, Resource};
 use crate::kafka::fault::{Fault, verdict};
-use crate::kafka::items::{each, repeated};
+use crate::kafka::items::{each, remove_repeats};
 use crate::kafka::protocol::admin::{
     AlterConfigsRequest, AlterConfigsResponse, ConfigEdit, ConfigQuery, DescribeConfigsRequest,
     DescribeConfigsResponse, DescribedConfig, DescribedResource, EditedResource,
@@ -241,8 +241,7 @@ impl<E: Env> AdminRequests<E> {
     ) -> AlterConfigsResponse {
         let IncrementalAlterConfigsRequest { mut resources, validate_only } = request;
         let key = |resource: &EditedResource| (resource.kind, resource.name.clone());
-        let (twice, mut seen) = (&repeated(resources.iter().map(key)), BTreeSet::new());
-        resources.retain(|resource| seen.insert(key(resource)));
+        let twice = &remove_repeats(&mut resources, key);
         let resources = each(resources, |edited: EditedResource| async move {
             let altered = async {
                 if twice.contains(&key(&edited)) {

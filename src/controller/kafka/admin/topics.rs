@@ -1,7 +1,7 @@
 //! The requests that create, grow and delete topics. Each topic is a command of its own, and has its
 //! own error code.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use yakt_base::quote::quoted;
 use yakt_cluster::env::Env;
@@ -16,7 +16,7 @@ use super::AdminRequests;
 use super::mutations::Meter;
 use crate::api::{self, CreateTopicRequest, Replicas};
 use crate::kafka::fault::{Fault, verdict};
-use crate::kafka::items::{each, repeated};
+use crate::kafka::items::{each, remove_repeats, repeated};
 use crate::kafka::number::{checked, int, replicas};
 use crate::kafka::protocol::admin::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse,
@@ -175,9 +175,7 @@ impl<E: Env> AdminRequests<E> {
         call: &Call<'_>,
     ) -> CreateTopicsResponse {
         let CreateTopicsRequest { mut topics, validate_only, .. } = request;
-        let twice = &repeated(topics.iter().map(|topic| topic.name.clone()));
-        let mut seen = BTreeSet::new();
-        topics.retain(|topic| !twice.contains(&topic.name) || seen.insert(topic.name.clone()));
+        let twice = &remove_repeats(&mut topics, |topic| topic.name.clone());
         // As in Kafka, these topics do not count towards the limit of the request.
         let screened = |topic: &NewTopic| match topic.name.as_str() {
             name if twice.contains(name) => Err(named_twice()),
@@ -228,11 +226,12 @@ impl<E: Env> AdminRequests<E> {
         meter: &Meter<'_, E>,
     ) -> Result<CreatedTopic, Fault> {
         self.local.lead()?;
+        let service = self.local.service();
+        let create = |request, validate_only| {
+            service.create_topic(request, WriteOptions::new(None, validate_only))
+        };
         if topic.assignments.is_empty() {
-            self.local
-                .service()
-                .await_defaults(topic.partitions < 0, topic.replication_factor < 0)
-                .await;
+            service.await_defaults(topic.partitions < 0, topic.replication_factor < 0).await;
         }
         let mut view = self.local.lead()?;
         // A deposed leader may still have a topic that was deleted.
@@ -244,9 +243,7 @@ impl<E: Env> AdminRequests<E> {
         if let Err(fault) = configured.and_then(|()| lay_out(&view.state, topic, &mut request)) {
             // As in Kafka, a fault of the name comes first, and then that of a config.
             request.assignments = Some(Vec::new());
-            let checked =
-                self.local.service().create_topic(request, WriteOptions::new(None, true)).await;
-            let earlier = checked.err().map(Fault::from);
+            let earlier = create(request, true).await.err().map(Fault::from);
             return Err(earlier.filter(|it| it.code != code::INVALID_PARTITIONS).unwrap_or(fault));
         }
         let (partitions, replication_factor) = counts(&view.state, topic);
@@ -256,17 +253,10 @@ impl<E: Env> AdminRequests<E> {
             (call.version >= CONFIGS_VERSION).then(|| configs_in_force(&view.state, &request));
         drop(view);
         if meter.has_quota() {
-            self.local
-                .service()
-                .create_topic(request.clone(), WriteOptions::new(None, true))
-                .await?;
+            create(request.clone(), true).await?;
             meter.charge(partitions)?;
         }
-        let created = self
-            .local
-            .service()
-            .create_topic(request, WriteOptions::new(None, validate_only))
-            .await?;
+        let created = create(request, validate_only).await?;
         let id = if let Reply::Record(Record::Topic(topic)) = created {
             topic.fields.uuid
         } else {
@@ -285,9 +275,7 @@ impl<E: Env> AdminRequests<E> {
         call: &Call<'_>,
     ) -> CreatePartitionsResponse {
         let CreatePartitionsRequest { mut topics, validate_only, .. } = request;
-        let twice = &repeated(topics.iter().map(|topic| topic.name.clone()));
-        let mut seen = BTreeSet::new();
-        topics.retain(|topic| seen.insert(topic.name.clone()));
+        let twice = &remove_repeats(&mut topics, |topic| topic.name.clone());
         let (view, meter) = (&self.local.read().await, &self.meter(call, STRICT_GROWTH));
         let topics = each(topics, |topic| async move {
             let grown = match view {
@@ -320,18 +308,12 @@ impl<E: Env> AdminRequests<E> {
             let message = format!("the partition count {} is negative", topic.count);
             return Err(Fault::new(code::INVALID_PARTITIONS, message));
         }
+        let service = self.local.service();
         if meter.has_quota() {
-            self.local
-                .service()
-                .create_partitions(request.clone(), WriteOptions::new(None, true))
-                .await?;
+            service.create_partitions(request.clone(), WriteOptions::new(None, true)).await?;
             meter.charge((count as usize).saturating_sub(size(state, id).await))?;
         }
-        Ok(self
-            .local
-            .service()
-            .create_partitions(request, WriteOptions::new(None, validate_only))
-            .await?)
+        Ok(service.create_partitions(request, WriteOptions::new(None, validate_only)).await?)
     }
 
     /// Like [`doomed`], for a caller with limited rights. It learns whether a topic exists, and the
@@ -374,8 +356,7 @@ impl<E: Env> AdminRequests<E> {
             request.names.into_iter().map(|name| TopicRef { name: Some(name), id: Uuid::nil() });
         let mut topics: Vec<_> = named.chain(request.topics).collect();
         let key = |topic: &TopicRef| (topic.name.clone(), topic.id);
-        let (twice, mut seen) = (repeated(topics.iter().map(key)), BTreeSet::new());
-        topics.retain(|topic| seen.insert(key(topic)));
+        let twice = remove_repeats(&mut topics, key);
         let view = self.local.read().await;
         let found = topics.into_iter().map(|mut topic| {
             let deletes = |state: &State| state.configs_in_force().deletes_topics();

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use yakt_cluster::env::Env;
-use yakt_cluster::env::rt;
+use yakt_cluster::env::{Env, rt};
 use yakt_metadata::{
-    AllocateProducerIds, BrokerId, BrokerRef, Command, Incarnation, PartitionId, Record,
+    AllocateProducerIds, BrokerId, BrokerRef, Command, Incarnation, KafkaMode, PartitionId, Record,
     RecordOffset, RegisterBroker, ReplicaDirectory, Reply, Session, SessionTimeout, State,
     UnregisterBroker, Uuid,
 };
@@ -192,11 +191,7 @@ impl<E: Env> BrokerRequests<E> {
             Err(fault) => {
                 if fault.code == code::STALE_BROKER_EPOCH {
                     let id = request.broker_id;
-                    let first = self
-                        .local
-                        .node()
-                        .image()
-                        .and_then(|view| Some(view.state.kafka()?.first_offset()));
+                    let first = self.local.with_kafka(KafkaMode::first_offset);
                     let remedy = if offset(request.broker_epoch) < first {
                         "follow docs/kafka/restore.md"
                     } else {

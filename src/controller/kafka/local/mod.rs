@@ -15,7 +15,7 @@ use self::leadership::Leadership;
 use self::rebuffs::{Rebuffed, Rebuffs};
 use super::fault::Fault;
 use super::options::KafkaOptions;
-use crate::service::{Node, Service, View};
+use crate::service::{Node, Service, ServiceError, View, WriteOptions};
 
 mod admission;
 pub(super) mod leadership;
@@ -134,6 +134,16 @@ impl<E: Env> LocalController<E> {
     pub(super) async fn write(&self, change: Command, validate_only: bool) -> Result<Reply, Fault> {
         self.lead()?;
         Ok(self.service.write_trusted(change, validate_only).await?)
+    }
+
+    /// Makes `change`, even if this node is not the active controller.
+    pub(super) async fn propose(&self, change: Command) -> Result<Reply, ServiceError> {
+        self.service.write(change, WriteOptions::default()).await
+    }
+
+    /// Reads from this node's own state. `None` without a state, or while Kafka mode is off.
+    pub(super) fn with_kafka<T>(&self, read: impl FnOnce(&KafkaMode) -> T) -> Option<T> {
+        self.node().image()?.state.kafka().map(read)
     }
 
     pub(super) fn own_view(&self) -> Result<View<E>, String> {

@@ -19,7 +19,6 @@ use crate::kafka::fault::Fault;
 use crate::kafka::migration::{Fit, fit, is_rescued};
 use crate::kafka::number::{checked, long};
 use crate::kafka::protocol::quorum::FetchPartition;
-use crate::service::WriteOptions;
 
 /// A rescue raises the epoch by more than this.
 const RESCUE_LEAP: i32 = 1 << 20;
@@ -134,13 +133,8 @@ impl<E: Env> LogServer<E> {
                 broker,
                 "a broker has committed records that the nodes have lost; see `yakt health`"
             );
-            let change = Command::NoteBroker(witness, Finding::Ahead);
-            return Ok(self
-                .local
-                .service()
-                .write(change, WriteOptions::default())
-                .await
-                .map(drop)?);
+            self.local.propose(Command::NoteBroker(witness, Finding::Ahead)).await?;
+            return Ok(());
         }
         let Some((broker, fetch)) = examine(&view.state, broker, asked) else { return Ok(()) };
         let is_known = view.state.divergence(broker.broker_id) == Some(Divergence::Refused);
@@ -148,8 +142,7 @@ impl<E: Env> LogServer<E> {
             view.state.broker(&broker.broker_id.into()).is_some_and(|it| it.fields.is_active());
         drop(view);
         if !is_known || fetch == DivergentFetch::Reset {
-            let change = Command::NoteDivergence(broker, fetch);
-            self.local.service().write(change, WriteOptions::default()).await?;
+            self.local.propose(Command::NoteDivergence(broker, fetch)).await?;
         } else if is_active {
             // Its heartbeats may go to another address. It runs, and would not hear of a fencing.
             self.local

@@ -30,7 +30,6 @@ use crate::kafka::protocol::quorum::{
 use crate::kafka::protocol::security::acl;
 use crate::kafka::protocol::{METADATA_TOPIC_ID, code};
 use crate::kafka::session::Call;
-use crate::service::WriteOptions;
 
 /// Longest time that a fetch waits. Brokers ask for 500 ms.
 const WAIT_MAX: Duration = Duration::from_secs(5);
@@ -309,12 +308,7 @@ impl<E: Env> LogServer<E> {
         let text = "gets a snapshot in place of records; restart it, unless it is starting";
         self.local.warn(Trouble::Snapshot, format_args!("broker {broker} {text}"));
         view.state.brokers_to_restart().any(|id| id == running.broker_id)
-            || self
-                .local
-                .service()
-                .write(Command::NoteSnapshot(running.uuid), WriteOptions::default())
-                .await
-                .is_ok()
+            || self.local.propose(Command::NoteSnapshot(running.uuid)).await.is_ok()
     }
 }
 

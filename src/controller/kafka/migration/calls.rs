@@ -260,18 +260,13 @@ impl<E: Env> KafkaQuorum<E> {
     }
 
     pub(super) fn known_cluster_id(&self) -> Option<String> {
-        let stored = self
-            .local
-            .node()
-            .image()
-            .and_then(|it| Some(it.state.kafka()?.cluster_id_text().to_owned()));
+        let stored = self.local.with_kafka(|kafka| kafka.cluster_id_text().to_owned());
         stored.filter(|id| !id.is_empty()).or_else(|| self.local.options().chosen_cluster_id())
     }
 
     /// Kafka's voters, as this node has them.
     pub(super) fn old_voters(&self) -> Vec<KafkaVoter> {
-        let view = self.local.node().image();
-        view.and_then(|it| Some(it.state.kafka()?.succession.voters.clone())).unwrap_or_default()
+        self.local.with_kafka(|kafka| kafka.succession.voters.clone()).unwrap_or_default()
     }
 
     /// Asks the controllers at `addrs`. A refusal of epoch 0 names the current leader.
@@ -305,8 +300,7 @@ impl<E: Env> KafkaQuorum<E> {
 
     /// See [`is_taken`].
     pub(super) fn is_taken(&self, addr: &str) -> bool {
-        let view = self.local.node().image();
-        view.is_some_and(|view| view.state.kafka().is_some_and(|kafka| is_taken(kafka, addr)))
+        self.local.with_kafka(|kafka| is_taken(kafka, addr)) == Some(true)
     }
 
     /// The leader that Kafka's voters or the controllers of `--kafka-shadow` name.

@@ -103,13 +103,11 @@ impl<'a, E: Env> Follower<'a, E> {
         // A static quorum would count a fetch under a voter's id as that voter's copy.
         let is_taken = voters.iter().any(|voter| voter.id == local.own().id);
         let reader = if is_taken { ANONYMOUS } else { int(local.own().id) };
-        let is_known = local.node().image().is_some_and(|view| {
-            let own = view.state.kafka().map(|kafka| &kafka.succession);
-            own.is_some_and(|it| {
-                it.leader == Some(leader) && (it.is_dynamic || it.voters == voters)
-            })
+        let is_known = local.with_kafka(|kafka| {
+            let own = &kafka.succession;
+            own.leader == Some(leader) && (own.is_dynamic || own.voters == voters)
         });
-        if !is_known {
+        if is_known != Some(true) {
             steps.take(Switch::Meet { cluster_id, voters, leader }).await?;
         }
         let pending = Pending::new(Parser::new(local.options()), stored_end(local));

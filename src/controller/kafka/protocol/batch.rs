@@ -4,10 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::records::LogRecord;
-use super::wire::{Field, Form, Malformed, Reader, Writer};
-
-/// The form of a batch's fixed fields.
-const FIXED: Form = Form { version: 0, is_flexible: false };
+use super::wire::{FIXED, Field, Malformed, Reader, Writer};
 
 /// The size of a batch without its records.
 pub(crate) const HEADER_BYTES: usize = 61;

@@ -27,7 +27,7 @@ pub mod security;
 pub mod tokens;
 pub mod wire;
 
-use self::wire::{Field, Form, Malformed, Reader, Writer};
+use self::wire::{FIXED, Field, Form, Malformed, Reader, Writer};
 
 /// The name of the topic that brokers fetch. It has only partition 0.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -186,9 +186,6 @@ macro_rules! apis {
 }
 
 with_apis!(apis);
-
-/// The form of the fields that every header has.
-const FIXED: Form = Form { version: 0, is_flexible: false };
 
 /// The start of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

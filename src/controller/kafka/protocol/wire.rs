@@ -12,6 +12,9 @@ pub const ITEMS_MAX: usize = 1 << 20;
 /// Largest size of a string. Kafka's readers refuse longer ones.
 const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
+/// The form of the fields that every header and every batch has.
+pub(super) const FIXED: Form = Form { version: 0, is_flexible: false };
+
 /// Bytes that do not encode the expected message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]

@@ -156,7 +156,7 @@ impl<E: Env> Server<E> {
 
     /// Whether the request in `frame` could keep the node's thread busy for too long.
     fn is_large(&self, handling: Handling, frame: &[u8]) -> bool {
-        let security_bytes = || Some(self.local.node().image()?.state.kafka()?.security.bytes);
+        let security_bytes = || self.local.with_kafka(|kafka| kafka.security.bytes);
         frame.len() > BRIEF_FRAME_BYTES
             || handling.work == Work::Searching
             || (handling.audit == Audit::Audited

@@ -105,6 +105,11 @@ fn sorted(names: impl Iterator<Item: ToString>) -> String {
     Vec::from_iter(names).join(",")
 }
 
+/// Whether both options are set, and differ.
+fn conflict<T: PartialEq>(one: Option<T>, other: Option<T>) -> bool {
+    one.zip(other).is_some_and(|(one, other)| one != other)
+}
+
 impl Settings {
     fn listener_name(&self) -> Option<String> {
         Some(items(self.get("controller.listener.names")?).next()?.to_ascii_uppercase())
@@ -192,21 +197,15 @@ impl Profile {
         for (subject, differs) in [
             (
                 "the users of PLAIN differ",
-                self.plain_users
-                    .as_ref()
-                    .zip(leader.plain_users.as_ref())
-                    .is_some_and(|(a, b)| a != b),
+                conflict(self.plain_users.as_ref(), leader.plain_users.as_ref()),
             ),
             (
                 "the authorizer's settings differ",
-                self.authorizer
-                    .as_ref()
-                    .zip(leader.authorizer.as_ref())
-                    .is_some_and(|(a, b)| a != b),
+                conflict(self.authorizer.as_ref(), leader.authorizer.as_ref()),
             ),
             (
                 "the secret of delegation tokens differs",
-                self.token_digest.zip(leader.token_digest).is_some_and(|(a, b)| a != b),
+                conflict(self.token_digest, leader.token_digest),
             ),
         ] {
             all.extend(differs.then(|| {
