@@ -41,13 +41,8 @@ pub(super) async fn do_chores<E: Env>(local: &LocalController<E>) -> Infallible 
         if pause.is_some_and(|pause| now - swept >= pause) {
             // By its own clock, a leader that is a week ahead would remove every token.
             let now_ms = millis(view.state.last_stamp());
-            if view
-                .state
-                .kafka()
-                .into_iter()
-                .flat_map(KafkaMode::delegation_tokens)
-                .any(|it| it.has_expired(now_ms))
-            {
+            let mut tokens = view.state.kafka().into_iter().flat_map(KafkaMode::delegation_tokens);
+            if tokens.any(|it| it.has_expired(now_ms)) {
                 change = Some(Command::SweepTokens { now_ms });
             } else {
                 swept = now;

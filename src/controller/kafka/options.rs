@@ -119,15 +119,11 @@ impl KafkaOptions {
         let (host, port) = self.addr.rsplit_once(':').ok_or("its address needs a port")?;
         let id = node.checked_add(self.id_offset.into()).and_then(|id| u32::try_from(id).ok());
         let id = id.and_then(|id| id.try_into().ok());
+        let listener_name = self.listener_name.as_str().to_ascii_uppercase();
         Ok(KafkaController {
             node,
             id: id.ok_or_else(|| format!("{} + {node} is too large for an id", self.id_offset))?,
-            listener_name: self
-                .listener_name
-                .as_str()
-                .to_ascii_uppercase()
-                .parse()
-                .map_err(text)?,
+            listener_name: listener_name.parse().map_err(text)?,
             // Kafka writes an IPv6 address without brackets.
             host: host.trim_matches(['[', ']']).parse().map_err(text)?,
             port: port.parse().map_err(text)?,

@@ -51,20 +51,16 @@ impl<'a, E: Env> Presence<'a, E> {
                         and empty directories".to_owned();
             }
             let change = match view.state.kafka() {
-                Some(kafka) => match self
-                    .local
-                    .options()
-                    .chosen_cluster_id()
-                    .filter(|id| !["", id].contains(&kafka.cluster_id_text()))
-                {
-                    Some(id) => {
-                        let actual = kafka.cluster_id_text();
+                Some(kafka) => {
+                    let actual = kafka.cluster_id_text();
+                    let chosen = self.local.options().chosen_cluster_id();
+                    if let Some(id) = chosen.filter(|id| !actual.is_empty() && id != actual) {
                         return format!(
                             "its Kafka cluster id is {actual}, but --cluster-id is {id}"
                         );
                     }
-                    None => self.due_change(kafka),
-                },
+                    self.due_change(kafka)
+                }
                 None => self.first_change(&view.state),
             };
             drop(view);

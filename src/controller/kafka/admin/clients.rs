@@ -70,22 +70,16 @@ impl<E: Env> AdminRequests<E> {
             let change = users.remove(user).map_or(change, |first| first.and(Err(twice)));
             users.insert(user.clone(), change);
         }
-        let users = each(
-            users.into_iter().collect(),
-            |(name, change): (String, Result<_, _>)| async move {
-                let altered = async {
-                    admitted.clone()?;
-                    self.local
-                        .write(
-                            Command::AlterScram { user: name.clone(), changes: vec![change?] },
-                            false,
-                        )
-                        .await
-                };
-                let (error, message) = verdict(&altered.await);
-                NamedResult { name, error, message }
-            },
-        );
+        let users = users.into_iter().collect();
+        let users = each(users, |(name, change): (String, Result<_, _>)| async move {
+            let altered = async {
+                admitted.clone()?;
+                let change = Command::AlterScram { user: name.clone(), changes: vec![change?] };
+                self.local.write(change, false).await
+            };
+            let (error, message) = verdict(&altered.await);
+            NamedResult { name, error, message }
+        });
         AlterUserScramCredentialsResponse { throttle_ms: 0, users: users.await }
     }
 

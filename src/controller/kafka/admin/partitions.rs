@@ -105,12 +105,8 @@ impl<E: Env> AdminRequests<E> {
         let view = self.local.service().read_with_time(Consistency::Linearizable).await?;
         let mut keys = Vec::new();
         for topic in topics {
-            keys.extend(
-                topic
-                    .partitions
-                    .iter()
-                    .filter_map(|index| find(&view.state, &topic.name, *index).ok()),
-            );
+            let found = topic.partitions.iter().map(|index| find(&view.state, &topic.name, *index));
+            keys.extend(found.flatten());
         }
         Ok(self.local.service().compare_partitions(&view, &keys).await?)
     }

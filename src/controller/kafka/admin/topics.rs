@@ -185,8 +185,7 @@ impl<E: Env> AdminRequests<E> {
             }
             name => {
                 let state = &self.local.lead()?.state;
-                let may_create_all = self.access.allows_all(state, call, acl::CREATE);
-                if may_create_all {
+                if self.access.allows_all(state, call, acl::CREATE) {
                     Ok(())
                 } else {
                     self.access.authorize(state, call, acl::CREATE, (acl::TOPIC, name))

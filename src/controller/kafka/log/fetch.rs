@@ -127,18 +127,10 @@ impl<E: Env> LogServer<E> {
                 if found.is_some() {
                     *call.session.borrowed.lock() = borrowed;
                 }
+                let own = int(self.local.own().id);
                 let answer = (&mut partition.error, &mut partition.leader);
-                call.session.dead_end.lock().review(
-                    int(self.local.own().id),
-                    asked.leader_epoch,
-                    wait,
-                    answer,
-                );
-                call.session.introduction.lock().review(
-                    int(self.local.own().id),
-                    call.client_id,
-                    &mut partition,
-                );
+                call.session.dead_end.lock().review(own, asked.leader_epoch, wait, answer);
+                call.session.introduction.lock().review(own, call.client_id, &mut partition);
                 let leader =
                     leadership.and_then(|it| it.leader).filter(|_| partition.leader.id >= 0);
                 let endpoints = leader.into_iter().map(|leader| BrokerEndpoint {

@@ -66,13 +66,9 @@ impl<E: Env> LogServer<E> {
             leader: current,
             ..chunk
         };
+        let own = int(self.local.own().id);
         let answer = (&mut chunk.error, &mut chunk.leader);
-        call.session.dead_end.lock().review(
-            int(self.local.own().id),
-            asked.leader_epoch,
-            REFUSAL_WAIT,
-            answer,
-        );
+        call.session.dead_end.lock().review(own, asked.leader_epoch, REFUSAL_WAIT, answer);
         let endpoints = leader
             .into_iter()
             .filter(|_| chunk.leader.id >= 0)

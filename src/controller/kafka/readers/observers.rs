@@ -70,13 +70,8 @@ impl<E: Env> Observers<E> {
     /// The end of the log of `id`, if it has fetched within the last `span`.
     pub(in crate::kafka) fn end_of(&self, id: i32, span: Duration) -> Option<u64> {
         let observers = self.0.lock();
-        observers
-            .get(&id)
-            .filter(|it| rt::now::<E>() - it.seen <= span)?
-            .replica
-            .end_offset
-            .try_into()
-            .ok()
+        let recent = observers.get(&id).filter(|it| rt::now::<E>() - it.seen <= span)?;
+        recent.replica.end_offset.try_into().ok()
     }
 
     /// The observers that have fetched recently.

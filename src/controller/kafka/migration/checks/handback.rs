@@ -123,12 +123,8 @@ impl<E: Env> MigrationChecks<E> {
         id: BrokerId,
     ) -> Result<KafkaVoter, String> {
         let now_ms = wall_clock_ms(self.local.node().env());
-        let replica = self
-            .readers
-            .observers
-            .recent()
-            .into_iter()
-            .find(|it| it.id == int(id) && is_recent(it.fetched_ms, now_ms));
+        let mut observers = self.readers.observers.recent().into_iter();
+        let replica = observers.find(|it| it.id == int(id) && is_recent(it.fetched_ms, now_ms));
         let replica =
             replica.ok_or("no recent fetch from YAKt's leader; start such a controller")?;
         if kafka.succession.takeover.holds_back(id) {

@@ -149,13 +149,8 @@ impl<E: Env> SettingsInquiry<E> {
             role: Role::Controller,
         });
         // The password for the controllers is not for the brokers' listeners.
-        let protocol = self
-            .local
-            .admission()
-            .protocols
-            .first()
-            .filter(|it| !it.has_sasl())
-            .map(ToString::to_string);
+        let protocols = self.local.admission().protocols;
+        let protocol = protocols.first().filter(|it| !it.has_sasl()).map(ToString::to_string);
         let brokers = state.brokers().map(|it| &it.fields).map(|broker| {
             let usable = broker.listeners.iter().filter(|it| {
                 broker.is_active() && Some(it.security_protocol.as_str()) == protocol.as_deref()
