@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa::openapi::schema::{AnyOfBuilder, ObjectBuilder, Type};
 use utoipa::openapi::{Ref, Schema};
+use yakt_base::machine::Timestamp;
 use yakt_metadata::{
     BrokerId, BrokerRef, BrokerStatus, Epoch, FeatureName, FeatureRange, Host, Incarnation,
     Listener, Port, RackId, RecordOffset, SecurityProtocol, SessionTimeout, Uuid,
@@ -151,6 +152,40 @@ pub struct HeartbeatAnswer {
     /// Whether the broker may stop. If `true`, it no longer leads any partition, and every active
     /// broker knows that.
     pub should_shut_down: bool,
+}
+
+/// The load on the brokers that are not closed.
+#[derive(Serialize, ToSchema)]
+#[schema(examples(json!({
+    "offset": 1_766_016_000.25,
+    "brokers": [{ "brokerId": 1, "leads": 12, "inSync": 36, "silentMs": 840 }]
+})))]
+pub struct BrokerWork {
+    /// The cluster time of the answer.
+    pub offset: Timestamp,
+    /// The brokers, by id.
+    pub brokers: Vec<Work>,
+}
+
+/// The load on a broker.
+#[derive(Serialize, ToSchema)]
+#[schema(examples(json!({ "brokerId": 1, "leads": 12, "inSync": 36, "silentMs": 840 })))]
+#[serde(rename_all = "camelCase")]
+pub struct Work {
+    /// The broker.
+    pub broker_id: BrokerId,
+    /// The number of partitions that it leads.
+    pub leads: usize,
+    /// The number of partitions whose ISR contains the broker, including those that it leads.
+    pub in_sync: usize,
+    /// Milliseconds since its last heartbeat. A new leader of the cluster may count fewer.
+    /// `null` if the broker has no session, or if it is fenced and has sent no heartbeat to this
+    /// leader.
+    #[schema(required = true)]
+    pub silent_ms: Option<u64>,
+    /// Whether an operator has cordoned it. Absent otherwise.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub cordoned: bool,
 }
 
 /// The schema of a port, which may be a string or an integer.

@@ -35,7 +35,7 @@ mod topic;
 pub(crate) mod uuids;
 
 pub use self::broker::{
-    HeartbeatAnswer, HeartbeatRequest, RegisterBrokerRequest, UpdateBrokerRequest,
+    BrokerWork, HeartbeatAnswer, HeartbeatRequest, RegisterBrokerRequest, UpdateBrokerRequest, Work,
 };
 pub use self::election::{
     AlterElectionRuleRequest, DismissBrokerRequest, ElectedLeader, UncleanElectionAnswer,

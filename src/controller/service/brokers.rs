@@ -4,36 +4,22 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join;
-use yakt_base::machine::Timestamp;
 use yakt_cluster::env::{Env, rt};
 use yakt_cluster::node::{Consistency, REQUEST_DEADLINE, ReadError};
 use yakt_metadata::{
-    BrokerId, BrokerRef, BrokerStatus, Command, FEATURES, FeatureName, FeatureRange,
-    RegisterBroker, Reply, Session, UnregisterBroker, UpdateBroker,
+    BrokerRef, BrokerStatus, Command, FEATURES, FeatureName, FeatureRange, RegisterBroker, Reply,
+    Session, UnregisterBroker, UpdateBroker,
 };
 
 use super::deadline::Deadline;
 use super::{Service, ServiceError, WriteOptions};
-use crate::api::{HeartbeatAnswer, HeartbeatRequest, RegisterBrokerRequest, UpdateBrokerRequest};
+use crate::api::{
+    BrokerWork, HeartbeatAnswer, HeartbeatRequest, RegisterBrokerRequest, UpdateBrokerRequest, Work,
+};
 use crate::leader;
 
 /// How long a request for stale data waits for the leader's answer.
 const STALE_LIMIT: Duration = Duration::from_millis(300);
-
-/// The work of a broker.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct BrokerLoad {
-    /// The broker.
-    pub broker_id: BrokerId,
-    /// The number of partitions that it leads.
-    pub leads: usize,
-    /// The number of partitions whose ISR contains it.
-    pub in_sync: usize,
-    /// The time since its last heartbeat: see [`leader::silences`].
-    pub silence: Option<Duration>,
-    /// Whether an operator has cordoned it.
-    pub is_cordoned: bool,
-}
 
 impl<E: Env> Service<E> {
     /// Registers a broker. With a session, it replaces an earlier incarnation whose session is over.
@@ -125,7 +111,7 @@ impl<E: Env> Service<E> {
     pub(crate) async fn describe_brokers(
         &self,
         consistency: Consistency,
-    ) -> Result<(Timestamp, Vec<BrokerLoad>), ReadError> {
+    ) -> Result<BrokerWork, ReadError> {
         let is_stale = consistency == Consistency::Stale;
         let silences =
             leader::silences(self.node(), if is_stale { STALE_LIMIT } else { REQUEST_DEADLINE });
@@ -136,15 +122,16 @@ impl<E: Env> Service<E> {
         let silences = if state.check_control().is_ok() { silences } else { BTreeMap::new() };
         let loads = state.brokers().map(|broker| {
             let broker_id = broker.fields.broker_id;
-            BrokerLoad {
+            let silence = broker.fields.session_timeout_ms.and(silences.get(&broker_id));
+            Work {
                 broker_id,
                 leads: state.partitions_led_by(broker_id),
                 in_sync: state.partitions_in_sync_on(broker_id),
-                is_cordoned: state.jobs().has_cordon(broker_id),
-                silence: broker.fields.session_timeout_ms.and(silences.get(&broker_id).copied()),
+                silent_ms: silence.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX)),
+                cordoned: state.jobs().has_cordon(broker_id),
             }
         });
-        Ok((state.last_stamp(), loads.collect()))
+        Ok(BrokerWork { offset: state.last_stamp(), brokers: loads.collect() })
     }
 }
 
