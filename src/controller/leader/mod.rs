@@ -8,8 +8,8 @@
 //! - **Unclean elections.** Every second, the controller elects leaders for the leaderless
 //!   partitions whose topics allow an unclean election. In Kafka mode, it first compares their logs.
 //!
-//! [`Controller`] is a [`LeaderService`], and every node has one. [`heartbeat`] and
-//! [`expired_session`] ask the controller of the leader. The service installs it.
+//! Every node has a [`Controller`], which the service runs while the node leads. [`heartbeat`] and
+//! [`expired_session`] ask the controller of the leader.
 //!
 //! # Why a change of leaders fences no live broker
 //!
@@ -26,7 +26,6 @@
 //! The same holds for a time without a majority, in which it refuses heartbeats.
 
 use std::collections::BTreeMap;
-use std::panic::AssertUnwindSafe;
 use std::sync::{OnceLock, Weak};
 use std::time::Duration;
 
@@ -34,16 +33,18 @@ use bytes::Bytes;
 use futures_util::future::join;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::sync::RwLock;
 
-pub(crate) use self::comparison::{Comparer, Comparison};
-pub(crate) use self::comparison::{Gap, LogQuestion, LogReader, OPENING_LIMIT};
+pub(crate) use self::comparison::{
+    Comparer, Comparison, Gap, LogQuestion, LogReader, OPENING_LIMIT,
+};
 pub(crate) use self::elections::elect_preferred_leaders;
 use self::patience::patiently;
 use self::roll_call::Beats;
 pub(crate) use self::roll_call::RollCall;
 use yakt_base::codec::{decode_versioned, encode_versioned};
 use yakt_cluster::env::{Env, rt};
-use yakt_cluster::node::{LeaderService, Node, ReadError, ServiceFuture, Term};
+use yakt_cluster::node::{Node, ReadError, ServiceFuture, Term};
 use yakt_metadata::{
     BrokerId, BrokerStatus, Command, Incarnation, RecordOffset, RegisterBrokerRecord, Rejection,
     RejectionCode, State,
@@ -191,15 +192,13 @@ pub(crate) trait FencingGuard: Send + Sync {
 }
 
 /// The controller of one node. It works while the node leads.
-pub(crate) struct Controller<E: Env>(Parts<E>);
-
-struct Parts<E: Env> {
+pub(crate) struct Controller<E: Env> {
     memory: Mutex<Memory<rt::Instant<E>>>,
     /// Held alone to note silences, and shared to clear one. Otherwise a note could enter the log
     /// after the command that should clear it.
-    noting: AssertUnwindSafe<tokio::sync::RwLock<()>>,
-    comparer: AssertUnwindSafe<Comparer>,
-    guard: AssertUnwindSafe<OnceLock<Weak<dyn FencingGuard>>>,
+    noting: RwLock<()>,
+    comparer: Comparer,
+    guard: OnceLock<Weak<dyn FencingGuard>>,
 }
 
 /// The leader's in-memory state. It is reset when the term changes.
@@ -210,22 +209,17 @@ struct Memory<I> {
 
 impl<E: Env> Default for Controller<E> {
     fn default() -> Self {
-        let memory = Mutex::new(Memory { term: 0, sessions: Sessions::default() });
-        Self(Parts {
-            memory,
-            noting: AssertUnwindSafe::default(),
-            comparer: AssertUnwindSafe::default(),
-            guard: AssertUnwindSafe::default(),
-        })
+        Self {
+            memory: Mutex::new(Memory { term: 0, sessions: Sessions::default() }),
+            noting: RwLock::default(),
+            comparer: Comparer::default(),
+            guard: OnceLock::new(),
+        }
     }
 }
 
-impl<E: Env> LeaderService<E, State> for Controller<E> {
-    fn is_panic_fatal(&self) -> bool {
-        true
-    }
-
-    fn answer<'a>(
+impl<E: Env> Controller<E> {
+    pub(crate) fn answer<'a>(
         &'a self,
         node: &'a Node<E, State>,
         term: Term,
@@ -252,7 +246,11 @@ impl<E: Env> LeaderService<E, State> for Controller<E> {
         })
     }
 
-    fn lead<'a>(&'a self, node: &'a Node<E, State>, term: Term) -> ServiceFuture<'a, ()> {
+    pub(crate) fn lead<'a>(
+        &'a self,
+        node: &'a Node<E, State>,
+        term: Term,
+    ) -> ServiceFuture<'a, ()> {
         Box::pin(async move {
             self.inherit_notes(node, term);
             let fencing = async {
@@ -274,20 +272,18 @@ impl<E: Env> LeaderService<E, State> for Controller<E> {
             join(sessions, elections).await;
         })
     }
-}
 
-impl<E: Env> Controller<E> {
     pub(crate) fn comparer(&self) -> &Comparer {
-        &self.0.comparer
+        &self.comparer
     }
 
     pub(crate) fn guard_by(&self, guard: Weak<dyn FencingGuard>) {
-        self.0.guard.get_or_init(|| guard);
+        self.guard.get_or_init(|| guard);
     }
 
     /// Calls `work` with the sessions of `term`.
     fn sessions<T>(&self, term: Term, work: impl FnOnce(&mut Sessions<rt::Instant<E>>) -> T) -> T {
-        let mut memory = self.0.memory.lock();
+        let mut memory = self.memory.lock();
         if term < memory.term {
             // A late request of an earlier term must not replace the current sessions.
             return work(&mut Sessions::default());
@@ -318,7 +314,7 @@ impl<E: Env> Controller<E> {
         if silent.is_empty() || !node.still_leads(term, PROOF_LIMIT).await {
             return;
         }
-        if let Some(guard) = self.0.guard.get().and_then(Weak::upgrade)
+        if let Some(guard) = self.guard.get().and_then(Weak::upgrade)
             && !guard.allows_fencing(term).await
         {
             return;

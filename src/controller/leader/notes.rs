@@ -26,7 +26,7 @@ impl<E: Env> Controller<E> {
     pub(super) async fn keep_notes(&self, node: &Node<E, State>, term: Term) {
         loop {
             rt::sleep::<E>(SEARCH_INTERVAL).await;
-            let _turn = self.0.noting.write().await;
+            let _turn = self.noting.write().await;
             let notes = node.image().map(|image| {
                 self.sessions(term, |all| {
                     all.take_notes(expiring(&image.state), rt::now::<E>(), NOTES_MAX)
@@ -46,7 +46,7 @@ impl<E: Env> Controller<E> {
         term: Term,
         broker: Incarnation,
     ) -> bool {
-        let _turn = self.0.noting.read().await;
+        let _turn = self.noting.read().await;
         let is_cleared = propose(node, term, &[(broker, Duration::ZERO)]).await;
         sometimes!("a heartbeat ends a noted silence", is_cleared);
         if is_cleared {
