@@ -52,21 +52,13 @@ struct ReadStatus {
 
 impl From<ReadStatus> for KafkaStatus {
     fn from(read: ReadStatus) -> Self {
-        let ReadStatus {
-            cluster_id: cluster_id_text,
-            controllers,
-            obstacles,
-            registered_controllers,
-            migration,
-        } = read;
-        let cluster_id = cluster_id_text.as_deref().map(KafkaClusterId::standing_for);
         Self {
-            cluster_id_text,
-            cluster_id,
-            controllers,
-            obstacles,
-            registered_controllers,
-            migration,
+            cluster_id: read.cluster_id.as_deref().map(KafkaClusterId::standing_for),
+            cluster_id_text: read.cluster_id,
+            controllers: read.controllers,
+            obstacles: read.obstacles,
+            registered_controllers: read.registered_controllers,
+            migration: read.migration,
         }
     }
 }

@@ -12,11 +12,11 @@ use yakt_metadata::RejectionCode::UnknownBroker;
 use yakt_metadata::{PartitionId, Uuid};
 
 use super::extract::{Consistency, Query};
-use super::problems::{code_of, of_read};
+use super::problems::{code_of, of_query, of_read};
 use super::schema::{READ, WRITE};
 use super::write::Write;
 use crate::api::{AlterHealingRequest, DiskList, HealingStatus, uuids};
-use crate::service::{Service, ServiceError};
+use crate::service::Service;
 
 pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
     api.add(DESCRIBE_DISKS, disks::<E>);
@@ -93,11 +93,7 @@ async fn describe<E: Env>(
     Query(Trial { enabled, after_ms, max_down }, query, ..): Query<Trial, Consistency>,
 ) -> Result<Json<HealingStatus>, Problem> {
     let trial = AlterHealingRequest { enabled, after_ms, max_down, ..Default::default() };
-    service.healing(trial, query.level()).await.map(Json).map_err(|error| match error {
-        ServiceError::Read(error) => of_read(error),
-        ServiceError::Invalid(detail) => Problem::new(Code::INVALID_QUERY, detail),
-        other => other.into(),
-    })
+    service.healing(trial, query.level()).await.map(Json).map_err(of_query)
 }
 
 pub const ALTER_HEALING: Operation<Write<AlterHealingRequest>, ()> = Operation::new(Route {

@@ -137,9 +137,9 @@ async fn poll<E: Env>(
     (caller, OffsetPath(previous), Query(consistency, query, _)): Asked,
     audience: Audience,
 ) -> Result<Response, Problem> {
-    let mut poll = Poll::new(previous, audience);
-    (poll.history, poll.consistency) = (query.history, consistency.level());
-    poll.diff = (query.mode == Mode::Diff).then_some(query.wait);
+    let diff = (query.mode == Mode::Diff).then_some(query.wait);
+    let poll =
+        Poll { previous, history: query.history, audience, consistency: consistency.level(), diff };
     let (view, polled) = service.poll(poll).await.map_err(of_read)?;
     let (offset, position) = (view.state.last_stamp(), view.state.position());
     let has_gaps = match polled {

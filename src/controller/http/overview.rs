@@ -15,10 +15,10 @@ use yakt_metadata::RejectionCode::{
 use yakt_metadata::{BrokerId, JobScope};
 
 use super::extract::{Consistency, Query};
-use super::problems::{AMBIGUOUS_TOPIC, code_of, of_read};
+use super::problems::{AMBIGUOUS_TOPIC, code_of, of_query, of_read};
 use super::schema::READ;
 use crate::api::{Health, MovePlan};
-use crate::service::{Service, ServiceError};
+use crate::service::Service;
 
 pub(super) fn add_to<E: Env>(api: &mut impl Api<Service<E>>) {
     api.add(DESCRIBE_HEALTH, health::<E>);
@@ -115,9 +115,5 @@ async fn plan<E: Env>(
             return Err(Problem::new(Code::INVALID_QUERY, detail));
         }
     };
-    planned.map(Json).map_err(|error| match error {
-        ServiceError::Read(error) => of_read(error),
-        ServiceError::Invalid(detail) => Problem::new(Code::INVALID_QUERY, detail),
-        other => other.into(),
-    })
+    planned.map(Json).map_err(of_query)
 }

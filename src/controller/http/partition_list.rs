@@ -96,5 +96,5 @@ async fn list<E: Env>(
         (TopicRecord::NAME, Box::new(page.topics.into_iter())),
         (PartitionRecord::NAME, Box::new(page.partitions.into_iter())),
     ];
-    Pages::of_lists(page.time, next, lists)?.respond(service.queue()).await
+    Pages::of_lists(view.state.last_stamp(), next, lists)?.respond(service.queue()).await
 }

@@ -38,6 +38,15 @@ pub(super) fn of_read(error: ReadError) -> Problem {
     Problem::new(Code::NO_LEADER, detail)
 }
 
+/// Like [`of_read`], for a read whose query the service checks.
+pub(super) fn of_query(error: ServiceError) -> Problem {
+    match error {
+        ServiceError::Read(error) => of_read(error),
+        ServiceError::Invalid(detail) => Problem::new(Code::INVALID_QUERY, detail),
+        other => other.into(),
+    }
+}
+
 impl From<ServiceError> for Problem {
     fn from(error: ServiceError) -> Self {
         match error {

@@ -134,6 +134,5 @@ async fn list<E: Env>(
         (ProducerIdsRecord::NAME, Box::new(page.into_iter().map(Record::from))),
         (ProducerIdBlockRecord::NAME, Box::new(block.into_iter().map(Record::from))),
     ];
-    let pages = Pages::of_lists(image.state.last_stamp(), next, lists);
-    pages.map_err(|_| Problem::internal())?.respond(service.queue()).await
+    Pages::of_lists(image.state.last_stamp(), next, lists)?.respond(service.queue()).await
 }

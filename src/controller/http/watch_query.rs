@@ -138,8 +138,6 @@ impl WatchQuery {
     }
 
     pub(super) fn into_selection(self) -> Selection {
-        let mut selection = Selection::default();
-        (selection.kinds, selection.topic) = (self.kinds, self.topic);
-        selection
+        Selection { kinds: self.kinds, topic: self.topic }
     }
 }

@@ -64,14 +64,12 @@ mod write;
 
 pub(crate) use self::elections::ComparedPartitions;
 pub(crate) use self::error::ServiceError;
-pub(crate) use self::feed::Origin;
-pub(crate) use self::feed::{Feed, FeedEnd, FeedStart, News, history_before};
+pub(crate) use self::feed::{Feed, FeedEnd, FeedStart, News, Origin, history_before};
 pub use self::migration::preflight;
 pub(crate) use self::partitions::PartitionQuery;
 pub(crate) use self::plans::{Depth, Disks, Reach, StoredReplica, Volume};
 pub(crate) use self::poll::{Poll, Polled};
-pub(crate) use self::scram::SCRAM_ITERATIONS;
-pub(crate) use self::scram::scram_users;
+pub(crate) use self::scram::{SCRAM_ITERATIONS, scram_users};
 pub(crate) use self::selection::Selection;
 pub(crate) use self::settings::config_resource;
 pub(crate) use self::topics::find_topic;
@@ -100,12 +98,6 @@ struct Parts<E: Env> {
     kafka_listener: Mutex<Option<KafkaListener>>,
 }
 
-impl<E: Env> std::fmt::Debug for Service<E> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Service").field(self.node()).finish()
-    }
-}
-
 impl<E: Env> Service<E> {
     /// The service of `node`. While `node` leads, it also does the work of a
     /// [`Controller`](crate::leader::Controller).
@@ -128,7 +120,6 @@ impl<E: Env> Service<E> {
         Self(Arc::new(Parts { node, queue, room, contact, last_forecast, leader, kafka_listener }))
     }
 
-    /// The node.
     pub(crate) fn node(&self) -> &Node<E> {
         &self.0.node
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use yakt_base::machine::Timestamp;
 use yakt_base::probe::buggify;
 use yakt_cluster::env::Env;
 use yakt_cluster::http::sharing::step_aside;
@@ -25,11 +24,9 @@ const EXAMINED_MAX: usize = 100_000;
 const EXAMINED_AT_ONCE: usize = 5_000;
 
 /// The partitions to list.
-#[derive(Clone, Debug, Default)]
 pub(crate) struct PartitionQuery {
     /// The beginning of their topics' names.
     pub prefix: String,
-    /// Their condition.
     pub health: Option<PartitionHealth>,
     /// Whether to list only those that refuse writes, because too few replicas are in sync.
     pub only_below_min_isr: bool,
@@ -38,10 +35,7 @@ pub(crate) struct PartitionQuery {
 }
 
 /// A part of the list of partitions.
-#[derive(Clone, Debug)]
 pub(crate) struct PartitionPage {
-    /// The cluster time of the page.
-    pub time: Timestamp,
     /// The topics of the partitions, by name.
     pub topics: Vec<Record>,
     /// The partitions, by the name of their topic, then by number.
@@ -187,6 +181,6 @@ impl<E: Env> Service<E> {
         }
         let next = last.filter(|_| listed.peek().is_some()).map(|(name, id)| (name.to_owned(), id));
         let topics = topics.into_values().map(Record::from).collect();
-        PartitionPage { time: state.last_stamp(), topics, partitions, next }
+        PartitionPage { topics, partitions, next }
     }
 }

@@ -23,36 +23,19 @@ use yakt_metadata::{Audience, Diff, SnapshotKind, snapshot_kind};
 use super::{Service, View};
 
 /// The request of a poller.
-#[derive(Clone, Copy, Debug)]
 pub(crate) struct Poll {
     /// The offset of the last answer, or 0.
     pub previous: Timestamp,
     /// The history of the last answer. It reveals offsets of a former cluster.
     pub history: Option<HistoryId>,
-    /// The kind of the poller.
     pub audience: Audience,
-    /// The freshness of the answer.
     pub consistency: Consistency,
     /// Asks for a diff. An empty one is held back for this long, or until something changes.
     pub diff: Option<Duration>,
 }
 
-impl Poll {
-    /// Asks for a linearizable snapshot.
-    pub(crate) const fn new(previous: Timestamp, audience: Audience) -> Self {
-        Self {
-            previous,
-            history: None,
-            audience,
-            consistency: Consistency::Linearizable,
-            diff: None,
-        }
-    }
-}
-
 /// What a poller gets from a [`View`].
 pub(crate) enum Polled {
-    /// The snapshot of this kind.
     Snapshot(SnapshotKind),
     /// The changes since its offset.
     Diff(Diff),

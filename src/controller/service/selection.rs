@@ -6,8 +6,7 @@ use yakt_metadata::{
     Audience, ConfigResource, Entry, Fields, PartitionRecord, Record, SnapshotKind, State, Uuid,
 };
 
-/// A filter for records. The default selects all of them.
-#[derive(Clone, Debug, Default)]
+/// A filter for records.
 pub(crate) struct Selection {
     /// Only records with these names: see [`Record::NAMES`].
     pub kinds: Option<BTreeSet<&'static str>>,

@@ -12,10 +12,9 @@ use std::task::Poll;
 use futures_util::future::{Either, select};
 use tokio::sync::Semaphore;
 use yakt_cluster::env::{Env, rt};
-use yakt_cluster::node::AppliedState;
-use yakt_metadata::{RecordOffset, State};
+use yakt_metadata::RecordOffset;
 
-use super::Node;
+use super::{Node, View};
 
 /// Number of requests that are woken together.
 const SEATS: usize = 32;
@@ -61,7 +60,7 @@ impl Waiter {
         &self,
         node: &Node<E>,
         offset: RecordOffset,
-    ) -> Option<Arc<AppliedState<rt::Instant<E>, State>>> {
+    ) -> Option<View<E>> {
         let is_behind = || node.image().is_none_or(|image| image.state.next_offset() != offset);
         self.wait(is_behind, node.wait_for(|image| image.state.next_offset() != offset)).await
     }

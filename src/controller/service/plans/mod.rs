@@ -22,12 +22,9 @@ mod room;
 mod sizes;
 mod survey;
 
-pub(crate) use self::disks::Volume;
+pub(crate) use self::disks::{Disks, StoredReplica, Volume};
 pub(super) use self::inspection::Inspection;
 pub(crate) use self::planner::{BRIEF_PATIENCE, FULL_PATIENCE, Planner};
 pub(super) use self::room::{Room, Shortage};
 pub(super) use self::sizes::leader_of;
-pub(crate) use self::{
-    disks::{Disks, StoredReplica},
-    survey::{Depth, Reach},
-};
+pub(crate) use self::survey::{Depth, Reach};
