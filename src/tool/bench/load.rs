@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use hyper::body::Bytes;
 use hyper::{Request, StatusCode};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use uuid::Uuid;
 use yakt_cli::Failure;
 use yakt_cli::remote::Endpoints;
@@ -85,12 +85,12 @@ impl Load {
     }
 
     pub(super) fn note_created(&self, topic: u64) {
-        self.lock_created().push(topic);
+        self.created.lock().push(topic);
     }
 
     /// The sequence numbers of the acknowledged topics.
     pub(super) fn created(&self) -> Vec<u64> {
-        self.lock_created().clone()
+        self.created.lock().clone()
     }
 
     pub(super) fn connection(&self, number: u32) -> Connection<TokioEnv> {
@@ -203,13 +203,9 @@ impl Load {
         Ok(measured)
     }
 
-    fn lock_created(&self) -> MutexGuard<'_, Vec<u64>> {
-        self.created.lock()
-    }
-
     /// One of the created topics, if there is one.
     fn any_topic(&self, nth: u64) -> Option<u64> {
-        let created = self.lock_created();
+        let created = self.created.lock();
         // A multiplicative hash spreads the reads over all topics, in the same way in every run.
         let place = nth.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16;
         let count = u64::try_from(created.len()).unwrap_or(0).max(1);

@@ -159,8 +159,7 @@ async fn measure(load: &Arc<Load>, args: &Args, fleet: Option<&Fleet>) -> Result
         None => None,
     };
     let checked = check::acknowledged(load, args.connections).await?;
-    let used = report::Used { cpu, cost };
-    let report = report::Report::new(args, &measured, took, &used, sessions, checked);
+    let report = report::Report::new(args, &measured, took, cpu, cost, sessions, checked);
     if args.json {
         print::result(serde_json::to_string_pretty(&report)?)?;
     } else {
@@ -171,7 +170,7 @@ async fn measure(load: &Arc<Load>, args: &Args, fleet: Option<&Fleet>) -> Result
             measured.errors().iter().map(|(how, count)| format!("{count} x {how}")).collect();
         return Err(format!("no request succeeded: {}", errors.join(", ")).into());
     }
-    if report.missing() > 0 {
+    if checked.missing > 0 {
         return Err("some acknowledged topics are missing".into());
     }
     Ok(())

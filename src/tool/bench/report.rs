@@ -49,19 +49,13 @@ pub(super) struct Report {
     sanity: Checked,
 }
 
-/// The resources of a run.
-pub(super) struct Used {
-    /// Processor time of this program.
-    pub(super) cpu: Option<Duration>,
-    pub(super) cost: Option<PerWrite>,
-}
-
 impl Report {
     pub(super) fn new(
         args: &Args,
         measured: &Measurements,
         took: Duration,
-        used: &Used,
+        cpu: Option<Duration>,
+        per_write: Option<PerWrite>,
         sessions: Option<Sessions>,
         sanity: Checked,
     ) -> Self {
@@ -88,17 +82,12 @@ impl Report {
             seconds,
             kinds: measured.latencies().iter().map(|(kind, all)| row(kind.name(), all)).collect(),
             errors: measured.errors().clone(),
-            generator_processors: used.cpu.map(|cpu| cpu.as_secs_f64() / seconds),
+            generator_processors: cpu.map(|cpu| cpu.as_secs_f64() / seconds),
             processors: std::thread::available_parallelism().map_or(1, usize::from),
-            per_write: used.cost,
+            per_write,
             sessions,
             sanity,
         }
-    }
-
-    /// The number of acknowledged topics that cannot be read.
-    pub(super) fn missing(&self) -> usize {
-        self.sanity.missing
     }
 }
 
@@ -126,10 +115,8 @@ impl fmt::Display for Report {
             cells.extend(millis.map(|millis| format!("{millis:.2}")));
             table.add_row(cells);
         }
-        for column in 1..9 {
-            if let Some(column) = table.column_mut(column) {
-                column.set_cell_alignment(CellAlignment::Right);
-            }
+        for column in table.column_iter_mut().skip(1) {
+            column.set_cell_alignment(CellAlignment::Right);
         }
         writeln!(f, "{} connections, {:.1} s", self.connections, self.seconds)?;
         writeln!(f, "{table}")?;

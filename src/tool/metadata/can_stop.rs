@@ -9,7 +9,7 @@ use yakt_cli::exit::Reported;
 use yakt_cluster::env::TokioEnv;
 use yakt_controller::api::{StopAnswer, StopQuestion};
 use yakt_controller::client::Client;
-use yakt_metadata::{BrokerId, BrokerRef, EndangeredPartition, StopEffect};
+use yakt_metadata::{BrokerId, BrokerRef, EndangeredPartition, StopEffect, named};
 
 use super::{Common, Failure, counted, ids, print, table};
 
@@ -64,16 +64,12 @@ pub(super) async fn run(
     if answer.can_stop { Ok(()) } else { Err(Reported(ExitCode::FAILURE).into()) }
 }
 
-fn named_brokers(brokers: &[BrokerId]) -> String {
-    format!("broker{} {}", if brokers.len() == 1 { "" } else { "s" }, ids(brokers))
-}
-
 /// The brokers that the listed partitions lack.
 fn awaited(answer: &StopAnswer) -> String {
     let avoidable = answer.partitions.iter().filter(|it| !it.unavoidable);
     let behind = avoidable.flat_map(|it| it.replicas.iter().filter(|id| !it.isr.contains(id)));
     let all: BTreeSet<_> = behind.chain(&answer.silent_brokers).copied().collect();
-    if all.is_empty() { "moves".to_owned() } else { named_brokers(&Vec::from_iter(all)) }
+    if all.is_empty() { "moves".to_owned() } else { named("broker", all) }
 }
 
 fn harm(answer: &StopAnswer) -> String {
@@ -91,7 +87,7 @@ fn has_other_obstacle(question: &StopQuestion, answer: &StopAnswer) -> bool {
 }
 
 fn report(question: &StopQuestion, answer: &StopAnswer) -> String {
-    let subject = named_brokers(&question.brokers);
+    let subject = named("broker", &question.brokers);
     if has_other_obstacle(question, answer) {
         return format!("{subject} cannot stop: see the warning");
     }

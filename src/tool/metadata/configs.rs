@@ -53,7 +53,7 @@ pub(crate) struct Owner {
     owner: ConfigResource,
 }
 
-pub(super) fn owner(text: &str) -> Result<ConfigResource, String> {
+fn owner(text: &str) -> Result<ConfigResource, String> {
     let (resource_type, name) = match text.split_once(':') {
         Some(("topic", name)) => (ResourceType::Topic, name),
         Some(("broker", id)) if !id.is_empty() => (ResourceType::Broker, id),

@@ -203,11 +203,6 @@ impl Progress {
         Self { begun: Instant::now(), printed: Instant::now(), line: String::new(), reason: None }
     }
 
-    fn counts(done: u64, moving: u64, waiting: Option<u64>) -> String {
-        let rest = waiting.map_or_else(|| "no plan yet".to_owned(), |it| format!("{it} waiting"));
-        format!("{done} done, {moving} moving, {rest}")
-    }
-
     /// A new `reason` gets its own line, because a wrapped line cannot be overwritten.
     fn show(&mut self, line: String, reason: Option<String>) {
         if let Some(new) = reason.as_ref().filter(|_| reason != self.reason) {
@@ -271,7 +266,9 @@ fn progress(job: &Job) -> String {
     let counts = if is_over {
         format!("{} made{stuck}", moves(job.done))
     } else {
-        Progress::counts(job.done, job.moving, job.waiting) + &stuck
+        let rest =
+            job.waiting.map_or_else(|| "no plan yet".to_owned(), |it| format!("{it} waiting"));
+        format!("{} done, {} moving, {rest}{stuck}", job.done, job.moving)
     };
     match job.bytes_done.zip(job.bytes_total) {
         Some((done, _)) if is_over => format!("{counts}; {} copied", bytes(done)),

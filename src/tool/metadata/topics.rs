@@ -6,7 +6,7 @@ use clap::Subcommand;
 use yakt_cluster::env::TokioEnv;
 use yakt_controller::api::{CreatePartitionsRequest, CreateTopicRequest};
 use yakt_controller::client::{Client, TopicDescription};
-use yakt_metadata::{ConfigName, ConfigValue, TopicName, Uuid, stored_number};
+use yakt_metadata::{ConfigName, ConfigResource, ConfigValue, TopicName, Uuid, stored_number};
 
 use super::configs::setting;
 use super::listing::{Condition, Listing, Troubled, find};
@@ -152,7 +152,7 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
 
 /// A request without a number creates a topic without partitions, so the default must be named.
 async fn default_partitions(client: &Client<TokioEnv>) -> Result<u32, Failure> {
-    let configs = client.describe_configs(super::configs::owner("brokers")?).await?;
+    let configs = client.describe_configs(ConfigResource::Broker(None)).await?;
     let config = configs.iter().find(|config| config["name"] == "num.partitions");
     Ok(config.and_then(|config| stored_number(config["value"].as_str()?)).unwrap_or(1))
 }

@@ -5,7 +5,6 @@ use yakt_base::machine::Timestamp;
 use yakt_cli::recovery::date;
 use yakt_controller::api::KafkaStatus;
 use yakt_controller::client::Client;
-use yakt_metadata::KafkaController;
 
 use super::{Args, Common, Failure, folders, migration, print, table, users};
 
@@ -81,11 +80,6 @@ async fn run_online(common: Common, command: Online) -> Result<(), Failure> {
     }
 }
 
-/// The `HOST:PORT` of a controller.
-fn addr(KafkaController { host, port, .. }: &KafkaController) -> String {
-    if host.as_str().contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
-}
-
 pub(super) fn described(status: &KafkaStatus) -> String {
     let Some(id) = &status.cluster_id_text else {
         if status.obstacles.is_empty() {
@@ -97,8 +91,10 @@ pub(super) fn described(status: &KafkaStatus) -> String {
             status.obstacles.join("\n- ")
         );
     };
-    let rows = (status.controllers.iter())
-        .map(|it| [it.node.to_string(), it.id.to_string(), it.listener_name.to_string(), addr(it)]);
+    let rows = status.controllers.iter().map(|it| {
+        let addr = it.host.with_port(it.port);
+        [it.node.to_string(), it.id.to_string(), it.listener_name.to_string(), addr]
+    });
     // Kafka's own controllers are no nodes.
     let known = || status.migration.iter().flat_map(|it| &it.controllers);
     let observers =

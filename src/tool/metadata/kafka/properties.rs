@@ -19,7 +19,7 @@ use yakt_controller::kafka::folder::escape_property;
 use yakt_controller::kafka::{BROKER_MAPPING_RULES, SUPER_UNITS};
 use yakt_metadata::BrokerId;
 
-use super::{Common, Failure, addr, described, print};
+use super::{Common, Failure, described, print};
 
 #[derive(clap::Args)]
 #[group(id = "properties")]
@@ -107,7 +107,7 @@ fn of_broker(status: &KafkaStatus, args: &Args, has_tls: bool) -> Result<String,
         lacking if lacking.is_empty() => "format".to_owned(),
         lacking => format!("add {lacking}. Then format"),
     };
-    let servers: Vec<_> = status.controllers.iter().map(addr).collect();
+    let servers: Vec<_> = status.controllers.iter().map(|it| it.host.with_port(it.port)).collect();
     let mut lines = vec![format!(
         "# An existing broker keeps its node.id, and must not be formatted again.\n\
          # For a new one, {step} the storage, once:\n\

@@ -8,6 +8,7 @@ use yakt_controller::api::{
     ReassignPartitionRequest,
 };
 use yakt_controller::client::{Client, ClientError};
+use yakt_metadata::JobGoal;
 
 use super::Task;
 use crate::tool::metadata::elect::name_of;
@@ -27,11 +28,16 @@ impl Task {
     }
 
     async fn running(&self, client: &Client<TokioEnv>) -> Result<BTreeSet<PartitionName>, Failure> {
-        // Only its job tells which moves belong to a scope.
-        if matches!(self, Self::Only { .. }) {
-            return Ok(BTreeSet::new());
-        }
-        let (goal, all) = (self.goal(), client.reassignments().await?);
+        let goal = match self {
+            Self::Drain { brokers, .. } => JobGoal::Drain(brokers.iter().copied().collect()),
+            Self::Rebalance => JobGoal::Rebalance,
+            Self::Replicate { topic, factor } => {
+                JobGoal::Replicate { topic: topic.uuid, factor: *factor }
+            }
+            // Only its job tells which moves belong to a scope.
+            Self::Only { .. } => return Ok(BTreeSet::new()),
+        };
+        let all = client.reassignments().await?;
         let own =
             all.iter().map(|it| &it.fields).filter(|it| goal.concerns(it.topic, &it.removing));
         Ok(own.map(name_of).collect())

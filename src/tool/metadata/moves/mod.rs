@@ -15,7 +15,7 @@ use yakt_controller::api::{
 };
 use yakt_controller::client::{Client, ClientError};
 use yakt_controller::http::overview::PLAN_MOVES;
-use yakt_metadata::{BrokerId, JobGoal, JobScope, ScopedGoal, TopicRecord};
+use yakt_metadata::{BrokerId, JobScope, TopicRecord};
 
 use super::{Common, Failure, cordons, ids, jobs, plan, print};
 
@@ -97,21 +97,6 @@ pub(super) enum Task {
 }
 
 impl Task {
-    fn goal(&self) -> JobGoal {
-        match self {
-            Self::Drain { brokers, .. } => JobGoal::Drain(brokers.iter().copied().collect()),
-            Self::Rebalance => JobGoal::Rebalance,
-            Self::Only { scope, brokers } => JobGoal::Scoped(ScopedGoal {
-                scope: *scope,
-                brokers: brokers.iter().copied().collect(),
-                is_automatic: false,
-            }),
-            Self::Replicate { topic, factor } => {
-                JobGoal::Replicate { topic: topic.uuid, factor: *factor }
-            }
-        }
-    }
-
     fn request(&self, pace: &Pace) -> StartJobRequest {
         let mut request = StartJobRequest::new(JobKind::Rebalance);
         request.max_moves = pace.max_moves;
