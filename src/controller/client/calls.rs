@@ -22,10 +22,8 @@ use crate::http::{
     brokers, configs, features, kafka, partitions, producers, scram, sessions, topics,
 };
 
-/// The error code of a topic that does not exist.
 pub(super) const UNKNOWN_TOPIC: &str = "unknown_topic";
 
-/// The error code of a broker that does not exist.
 const UNKNOWN_BROKER: &str = "unknown_broker";
 
 type Answer<T> = Result<Stamped<T>, ClientError>;

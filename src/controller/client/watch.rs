@@ -19,8 +19,7 @@ use crate::http::watch::WATCH;
 
 /// The watch reconnects if its node sends nothing for this long. A healthy node sends an event at
 /// least every 15 s. This limit is seldom reached: if the client's other requests have to move to
-/// another node, the watch moves with them. (Found by simulation: a node lost power, and the
-/// brokers watching it missed leader changes for 40 s.)
+/// another node, the watch moves with them.
 const SILENCE_MAX: Duration = Duration::from_secs(40);
 
 /// Replaces [`SILENCE_MAX`] once a call has needed a new connection. The node's machine may have

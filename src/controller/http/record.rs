@@ -37,7 +37,6 @@ pub(super) trait RecordRequest: DeserializeOwned + ToSchema {
     }
 }
 
-/// The members of an envelope.
 const ENVELOPE: [&str; 4] = ["type", "name", "fields", "timestamp"];
 
 /// A write whose body is a [`RecordRequest`].

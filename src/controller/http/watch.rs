@@ -316,8 +316,7 @@ impl<E: Env> Watcher<E> {
         let next = state.next_offset();
         let offset = json!({ "offset": next });
         // This event makes the watcher discard all objects, so its id is 0. If the stream ends
-        // before `ready`, the watcher must not continue from its former offset. (Found by
-        // simulation: fleet, seed 83000000079.)
+        // before `ready`, the watcher must not continue from its former offset.
         self.send(event("snapshot", Some(EventId(RecordOffset::ZERO, None)), &offset)).await?;
         let mut objects = self.view.objects(state);
         loop {

@@ -58,7 +58,6 @@ pub(crate) enum News<E: Env> {
 /// The reason why a feed ends. The reader may continue on any node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FeedEnd {
-    /// The node stops.
     #[error("the node stops")]
     Stopped,
     /// The node may be missing changes.

@@ -24,7 +24,6 @@ fn is_from_lost_history(state: &State, broker: Incarnation) -> bool {
 }
 
 impl<E: Env> Service<E> {
-    /// The state of Kafka mode.
     pub(crate) async fn kafka_status(
         &self,
         consistency: Consistency,

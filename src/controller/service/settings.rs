@@ -75,7 +75,6 @@ impl<E: Env> Service<E> {
         self.write(Command::AlterGuardRails(change), options).await.map(drop)
     }
 
-    /// Sets the level of a feature.
     pub(crate) async fn update_feature(
         &self,
         request: UpdateFeatureRequest,

@@ -21,7 +21,6 @@ pub(crate) struct WriteOptions {
 }
 
 impl WriteOptions {
-    /// Options with these values.
     pub(crate) const fn new(idempotency: Option<IdempotencyKey>, validate_only: bool) -> Self {
         Self { idempotency, validate_only }
     }

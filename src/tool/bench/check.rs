@@ -17,7 +17,6 @@ const TOPICS_MAX: usize = 20_000;
 /// repeat reads.
 const ATTEMPTS: usize = 5;
 
-/// The result of the check.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(super) struct Checked {
     pub(super) acknowledged: usize,

@@ -29,7 +29,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// The `retention.ms` of the first write in Kafka mode: one day. Each further write adds 1 ms.
 const RETENTION_MS: u64 = 86_400_000;
 
-/// When the workers stop.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stop {
     At(Duration),

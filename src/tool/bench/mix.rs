@@ -2,7 +2,6 @@
 
 use std::str::FromStr;
 
-/// A kind of request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     /// Creates a topic.
