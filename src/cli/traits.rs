@@ -44,7 +44,6 @@ macro_rules! program {
 pub struct Traits<A>(pub Program<A>);
 
 impl<A: Events> Traits<A> {
-    /// Publishes the events.
     pub fn find_events(self) -> Self {
         Self(self.0.events())
     }

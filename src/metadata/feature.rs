@@ -30,11 +30,9 @@ pub mod level {
 /// A feature that this release knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Feature {
-    /// The feature's name.
     pub name: &'static str,
     /// The smallest level above 0. Level 0 turns the feature off.
     pub level_min: u16,
-    /// The largest level.
     pub level_max: u16,
     /// The level of a new cluster.
     pub level_initial: u16,
@@ -110,12 +108,10 @@ impl Feature {
         Self { name, level_min, level_max, level_initial, is_downgrade_lossy: false }
     }
 
-    /// The feature with this name.
     pub fn named(name: &str) -> Option<&'static Self> {
         FEATURES.iter().find(|feature| feature.name == name)
     }
 
-    /// Whether this release supports `level`.
     pub const fn supports(&self, level: u16) -> bool {
         level == 0 || (self.level_min <= level && level <= self.level_max)
     }

@@ -18,7 +18,6 @@ pub struct Rejection {
 }
 
 impl Rejection {
-    /// A rejection for the reason `code`. People read its `message`.
     pub fn new(code: RejectionCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }
@@ -29,7 +28,6 @@ impl Rejection {
         Self::new(code, format!("{what} are held, because {loss}; see `yakt health`"))
     }
 
-    /// The kind of the reason.
     pub const fn kind(&self) -> RejectionKind {
         self.code.kind()
     }

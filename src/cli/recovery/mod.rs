@@ -46,7 +46,6 @@ pub trait Extension: Service {
         Ok(())
     }
 
-    /// Runs `inspect`.
     async fn inspect(args: inspect::Args<Self::InspectFlags>) -> Result<(), Failure> {
         let found = inspect::Found::<Self::Machine>::at(&args.path).await?;
         found.print(&args, |_| "state: readable".to_owned())

@@ -113,7 +113,6 @@ impl Process {
         Ok(())
     }
 
-    /// Whether the child is ready.
     pub(super) async fn is_ready(&self) -> bool {
         self.ask(READYZ.path).await.is_some_and(|(instance, _)| instance == Some(self.instance))
     }

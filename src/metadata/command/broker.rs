@@ -26,13 +26,9 @@ pub struct RegisterBroker {
     pub uuid: Uuid,
     /// The broker's id, chosen by its operator.
     pub broker_id: BrokerId,
-    /// The host at which it listens.
     pub host: Host,
-    /// The port at which it listens.
     pub port: Port,
-    /// The security protocol of this address.
     pub security_protocol: SecurityProtocol,
-    /// Its rack.
     pub rack_id: RackId,
     /// Its session, if it will send heartbeats.
     pub session: Option<Session>,
@@ -67,13 +63,9 @@ impl Session {
 /// Changes a live broker. Fields that are `None` stay as they are.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpdateBroker {
-    /// The broker.
     pub broker: BrokerRef,
-    /// Its new host.
     pub host: Option<Host>,
-    /// Its new port.
     pub port: Option<Port>,
-    /// Its new protocol.
     pub security_protocol: Option<SecurityProtocol>,
     /// Its new status. `CLOSED` unregisters it.
     pub status: Option<BrokerStatus>,
@@ -85,7 +77,6 @@ pub struct UpdateBroker {
 /// Unregisters a live broker permanently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnregisterBroker {
-    /// The broker.
     pub broker: BrokerRef,
     /// See [`UpdateBroker::epoch`].
     pub epoch: Option<Epoch>,

@@ -133,9 +133,7 @@ pub enum Command {
     Announce(KafkaController),
     /// Removes the controller of a node that is no longer a member.
     Retire(NodeId),
-    /// Registers one of Kafka's controllers.
     RegisterController(RegisteredController),
-    /// Forgets one of Kafka's controllers.
     UnregisterController(BrokerId),
     /// Registers a broker, which may name the epoch in which it last stopped cleanly.
     Register {
@@ -157,7 +155,6 @@ pub enum Command {
         broker: Incarnation,
         directories: Vec<Uuid>,
     },
-    /// Notes a finding about a broker.
     NoteBroker(Incarnation, Finding),
     /// Notes that a broker has followed another history than the rescued one.
     NoteDivergence(Incarnation, DivergentFetch),
@@ -201,7 +198,6 @@ pub enum Command {
         entity: QuotaEntity,
         changes: Vec<(String, Option<u64>)>,
     },
-    /// Creates a delegation token.
     CreateToken(DelegationToken),
     /// Changes the expiry of a delegation token for the principal `caller`.
     AlterToken {

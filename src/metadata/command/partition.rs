@@ -7,9 +7,7 @@ use crate::{BrokerId, BrokerRef, LeaderEpoch, PartitionEpoch, PartitionId, Recor
 /// Creates one partition of a topic, with the replicas that the sender chose.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreatePartition {
-    /// The topic's UUID.
     pub topic: Uuid,
-    /// The partition's number in the topic.
     pub partition_id: PartitionId,
     /// The brokers that store the partition, the preferred leader first. The list may be empty.
     pub replicas: Vec<BrokerRef>,
@@ -20,7 +18,6 @@ pub struct CreatePartition {
     pub removing: Vec<BrokerRef>,
     /// The replicas that a reassignment adds. As in KRaft, `replicas` contains them already.
     pub adding: Vec<BrokerRef>,
-    /// The leader.
     pub leader: LeaderChoice,
 }
 
@@ -44,9 +41,7 @@ pub enum LeaderChoice {
 /// leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlterPartition {
-    /// The topic's UUID.
     pub topic: Uuid,
-    /// The partition's number in the topic.
     pub partition_id: PartitionId,
     /// The sender.
     pub leader: BrokerId,
@@ -65,7 +60,6 @@ pub struct AlterPartition {
 /// A member of a new ISR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IsrMember {
-    /// The broker.
     pub broker: BrokerRef,
     /// The broker epoch of the incarnation that has caught up. `None` accepts any incarnation.
     pub broker_epoch: Option<RecordOffset>,
@@ -79,7 +73,6 @@ pub struct IsrMember {
 pub struct ElectLeaders {
     /// The partitions, by topic and number. There is at least one.
     pub partitions: Vec<(Uuid, PartitionId)>,
-    /// The kind of election.
     pub election: Election,
 }
 
@@ -98,9 +91,7 @@ pub enum Election {
 /// The new replicas are added first. When all of them are in sync, the old ones are removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReassignPartition {
-    /// The topic's UUID.
     pub topic: Uuid,
-    /// The partition's number in the topic.
     pub partition_id: PartitionId,
     /// The new replicas, the preferred leader first. `None` cancels a reassignment.
     pub replicas: Option<Vec<BrokerRef>>,

@@ -9,7 +9,6 @@ use super::Incarnation;
 /// Issues a producer id to a broker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegisterProducer {
-    /// The broker.
     pub broker: BrokerRef,
     /// The producer id. Defaults to the next free id.
     pub producer_id: Option<ProducerId>,
@@ -18,7 +17,6 @@ pub struct RegisterProducer {
 /// Issues the next block of producer ids to a broker (KIP-730).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AllocateProducerIds {
-    /// The broker.
     pub broker: Incarnation,
 }
 
@@ -27,25 +25,19 @@ pub struct AllocateProducerIds {
 /// The answer is the record of the first config in the list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlterConfigs {
-    /// The topic or broker.
     pub resource: ConfigResource,
     /// The changes. There is at least one, and no config occurs twice.
     pub changes: Vec<ConfigChange>,
 }
 
-/// A change of one config.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigChange {
-    /// The config's name.
     pub name: ConfigName,
-    /// The change.
     pub operation: ConfigOperation,
 }
 
-/// The way in which a config changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConfigOperation {
-    /// Sets the config to this value.
     Set(ConfigValue),
     /// Resets the config to its default.
     Delete,
@@ -59,7 +51,6 @@ pub enum ConfigOperation {
 /// Sets the level at which the whole cluster uses a feature (KIP-584).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpdateFeature {
-    /// The feature's name.
     pub name: FeatureName,
     /// The new level. 0 turns the feature off.
     pub level: u16,

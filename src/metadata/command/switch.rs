@@ -35,7 +35,6 @@ pub struct TransferPiece {
     pub piece: Piece,
 }
 
-/// One step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Switch {
     /// Makes a cluster without records a shadow.

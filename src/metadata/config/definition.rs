@@ -7,7 +7,6 @@ use serde::Serialize;
 /// One config of a topic or a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct ConfigDefinition {
-    /// The config's name.
     pub name: &'static str,
     /// The values that the config can have.
     pub value_type: ConfigType,
@@ -33,14 +32,11 @@ pub enum ConfigType {
     Boolean,
     /// An integer from `min` to `max`, both included.
     Integer {
-        /// The smallest value.
         min: i64,
-        /// The largest value.
         max: i64,
     },
     /// A decimal fraction from 0 to 1.
     Ratio,
-    /// Any text.
     Text,
     /// One of these texts.
     Choice(&'static [&'static str]),

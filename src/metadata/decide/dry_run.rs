@@ -23,7 +23,6 @@ const PLACED_COST_MAX: usize = 20_000;
 pub struct DryRun<'a>(pub(crate) &'a State);
 
 impl DryRun<'_> {
-    /// The jobs after `change`.
     pub fn jobs_after(&self, now: Timestamp, change: &JobChange) -> Result<Jobs, Rejection> {
         Decider { state: self.0, now }.check_phase(&Command::Job(change.clone()))?;
         Decider { state: self.0, now }.draft(change).map(|(jobs, _)| jobs)

@@ -223,7 +223,6 @@ impl Decider<'_> {
             .with_epochs(first_epochs(self.state, topic))
     }
 
-    /// The ISR of a new partition.
     pub(super) fn first_isr(&self, replicas: &[BrokerId]) -> Vec<BrokerId> {
         let active = replicas.iter().copied().filter(|id| self.state.is_electable(*id));
         let mut isr: Vec<_> = active.collect();

@@ -65,7 +65,6 @@ impl Decider<'_> {
         Ok(self.forgetting_eligible(decision))
     }
 
-    /// Sets the level of a feature.
     fn level(&self, change: &UpdateFeature) -> Result<Decision, Rejection> {
         let UpdateFeature { name, level, allow_downgrade } = change;
 

@@ -161,7 +161,6 @@ impl Decider<'_> {
         }
     }
 
-    /// The slot of a partition.
     pub(super) fn slot(&self, topic: &Uuid, id: PartitionId) -> Result<Slot, Rejection> {
         let number = self.topics().number(topic).ok_or_else(|| unknown_topic(topic))?;
         self.partitions().slot(number, id).ok_or_else(|| {

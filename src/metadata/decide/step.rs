@@ -22,7 +22,6 @@ const EXAMINED_PER_CHANGE: usize = 16;
 /// One step of a decision. It sees the changes of earlier steps.
 #[derive(Debug)]
 pub(super) enum Step {
-    /// Replays an entry.
     Replay(Entry),
     /// Removes a broker from the ISRs of its partitions, because it stops being active. The next
     /// part begins at `from`.
@@ -65,7 +64,6 @@ pub(super) enum Step {
     Note(Note),
     /// Notes that all SCRAM users were written again.
     UsersRepeated,
-    /// Replaces the jobs.
     Jobs(Arc<Jobs>),
     /// A step between two quorums, with the tail of a seal.
     Switch(Box<Switch>, Option<Arc<Tail>>),

@@ -43,13 +43,11 @@ pub enum ScramMechanism {
 /// The data with which a server checks a password (RFC 5802 §3).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScramKeys {
-    /// The salt.
     pub salt: Vec<u8>,
     /// The rounds of PBKDF2.
     pub iterations: u32,
     /// The hash of the client's key.
     pub stored_key: Secret<Vec<u8>>,
-    /// The server's key.
     pub server_key: Secret<Vec<u8>>,
 }
 

@@ -77,7 +77,6 @@ fn numbers<'a, T: FromIterator<u32>>(brokers: impl IntoIterator<Item = &'a Broke
 }
 
 impl Bookkeeping {
-    /// Reads `state`.
     pub fn of(state: &State) -> Self {
         let mut all = Self::default();
         for (slot, row) in state.partitions.iter() {

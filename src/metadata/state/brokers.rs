@@ -130,7 +130,6 @@ impl Brokers {
         }
     }
 
-    /// The latest incarnation of an id.
     pub(crate) fn latest(&self, id: BrokerId) -> Option<&BrokerEntry> {
         self.latest.get(&id)
     }
@@ -175,7 +174,6 @@ impl Brokers {
         &self.changes
     }
 
-    /// The number of records.
     pub(super) fn record_count(&self) -> usize {
         self.latest.len() + self.former.len() + self.changes.len()
     }

@@ -276,7 +276,6 @@ impl InvariantCheck<'_> {
         matches!(self.0.phase(), Phase::Leading | Phase::Returning(_) | Phase::Frozen(_))
     }
 
-    /// Checks the invariants of Kafka mode.
     fn check_kafka(&self) -> Result<(), String> {
         let state = self.0;
         let Some(kafka) = &state.kafka else { return Ok(()) };

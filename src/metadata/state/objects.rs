@@ -90,7 +90,6 @@ impl State {
         self.partitions.in_sync_count(broker)
     }
 
-    /// A topic.
     pub fn topic(&self, uuid: &Uuid) -> Option<&Arc<Stamped<TopicRecord>>> {
         self.topics.get(self.topics.number(uuid)?)
     }
@@ -117,12 +116,10 @@ impl State {
         topics.take_while(move |topic| topic.fields.name.as_str().starts_with(prefix))
     }
 
-    /// The number of topics.
     pub fn topic_count(&self) -> usize {
         self.topics.len()
     }
 
-    /// A partition.
     pub fn partition(&self, topic: &Uuid, id: PartitionId) -> Option<Stamped<PartitionRecord>> {
         let slot = self.slot_of(topic, id)?;
         Some(self.partition_in(slot))
@@ -175,7 +172,6 @@ impl State {
         slots.map(|(_, slot)| self.partition_in(slot))
     }
 
-    /// The number of partitions.
     pub fn partition_count(&self) -> usize {
         self.partitions.len()
     }
@@ -331,7 +327,6 @@ impl State {
         self.producers.block()
     }
 
-    /// The number of producers.
     pub fn producer_count(&self) -> usize {
         self.producers.by_id().len()
     }

@@ -23,7 +23,6 @@ pub(crate) type RemovedTopicEntry = Arc<Stamped<RemoveTopicRecord>>;
 /// Replaying a record drops at most this many expired deletions (ten minutes or older).
 const FORGOTTEN_PER_RECORD: usize = 4;
 
-/// The number of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct TopicNumber(u32);
 
@@ -37,7 +36,6 @@ impl TopicNumber {
     }
 }
 
-/// All topics.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Topics {
     /// By number. `None` stands for a free number.
@@ -158,7 +156,6 @@ impl Topics {
         }
     }
 
-    /// The number of topics.
     pub(crate) fn len(&self) -> usize {
         self.index.by_uuid.len()
     }
@@ -184,7 +181,6 @@ impl Topics {
         self.removed_since
     }
 
-    /// The number of a topic.
     pub(crate) fn number(&self, uuid: &Uuid) -> Option<TopicNumber> {
         self.index.by_uuid.get(uuid).copied()
     }

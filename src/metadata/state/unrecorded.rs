@@ -25,7 +25,6 @@ pub struct Unrecorded {
 }
 
 impl Unrecorded {
-    /// Reads `state`.
     pub fn of(state: &State) -> Self {
         let (mut all, mut losses) = (Self::default(), Vec::from_iter(&state.brokers.losses));
         losses.sort_by_key(|(_, stamp)| **stamp);

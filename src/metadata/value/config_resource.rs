@@ -34,7 +34,6 @@ pub enum ResourceType {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ResourceName {
-    /// The type.
     pub resource_type: ResourceType,
     /// A topic's name or a broker's id. Empty for the defaults of all brokers.
     pub resource_name: String,

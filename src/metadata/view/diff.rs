@@ -44,11 +44,9 @@ pub type Deletions = Box<dyn Iterator<Item = Deleted> + Send + Sync>;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum Deleted {
-    /// A broker that was closed.
     Broker(DeletedBroker),
     /// A topic. Its configs are also deleted.
     Topic(DeletedTopic),
-    /// A partition of a deleted topic.
     Partition(DeletedPartition),
 }
 

@@ -51,7 +51,6 @@ fn list<R: Fields>(
 }
 
 impl Image<'_> {
-    /// The kind of the snapshot.
     pub const fn kind(&self) -> SnapshotKind {
         self.kind
     }

@@ -35,12 +35,9 @@ impl PartitionHealth {
     }
 }
 
-/// A partition in the list.
 #[derive(Clone, Debug)]
 pub struct ListedPartition<'a> {
-    /// The topic.
     pub topic: &'a Arc<Stamped<TopicRecord>>,
-    /// The number in the topic.
     pub id: PartitionId,
     /// The partition. `None` if it does not match the health filter. Such partitions are still
     /// yielded, so that the caller can pause during a long scan.

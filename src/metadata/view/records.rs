@@ -42,7 +42,6 @@ impl Batch {
         self.places.clone().map(|place| self.kept[place].1.content())
     }
 
-    /// The number of records.
     pub fn record_count(&self) -> usize {
         self.places.len()
     }

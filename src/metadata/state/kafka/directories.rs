@@ -29,7 +29,6 @@ type Replica = (PartitionId, BrokerId);
 pub(super) type WrittenDirectories =
     (Vec<(BrokerId, Uuid)>, Vec<(TopicNumber, Vec<(Replica, Uuid)>)>);
 
-/// The directories of all replicas.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Directories {
     /// A home never changes, so kept records need not copy it.
@@ -72,7 +71,6 @@ impl Directories {
         self.moved_count
     }
 
-    /// The directory of one replica.
     pub(crate) fn of(&self, row: &Row, broker: BrokerId) -> Uuid {
         let moved = self.moved.get(&row.topic());
         let moved = moved.and_then(|moved| moved.get(&(row.partition_id(), broker)));

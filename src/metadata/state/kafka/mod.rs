@@ -165,7 +165,6 @@ impl KafkaMode {
         self.security.records()
     }
 
-    /// The configs of one resource.
     pub fn configs_of(&self, resource: &ClientResource) -> BTreeMap<ConfigName, ConfigValue> {
         self.configs.get(resource).cloned().unwrap_or_default()
     }

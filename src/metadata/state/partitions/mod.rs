@@ -65,7 +65,6 @@ impl Slot {
 /// The eligible leader replicas and the last known leader of each partition that has any.
 pub(super) type WrittenEligible = Vec<(Slot, Vec<BrokerId>, Option<BrokerId>)>;
 
-/// All partitions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Partitions {
     /// By slot. `None` stands for a free slot.
@@ -196,7 +195,6 @@ impl Partitions {
         self.index.free.insert(slot);
     }
 
-    /// The number of partitions.
     pub(crate) fn len(&self) -> usize {
         self.rows.len() - self.index.free.len()
     }
@@ -241,7 +239,6 @@ impl Partitions {
         self.get(slot).unwrap_or_else(|| panic!("there is no partition in {slot:?}"))
     }
 
-    /// The slot of a partition.
     pub(crate) fn slot(&self, topic: TopicNumber, id: PartitionId) -> Option<Slot> {
         self.index.slots.get((topic, id))
     }

@@ -48,7 +48,6 @@ enum PackedReplicas {
 pub(crate) struct Replicas {
     /// All replicas, the preferred leader first.
     pub(crate) all: Vec<BrokerId>,
-    /// The replicas in sync.
     pub(crate) isr: Vec<BrokerId>,
     /// The replicas that a reassignment removes.
     pub(crate) removing: Vec<BrokerId>,
@@ -125,7 +124,6 @@ impl Lists<'_> {
         recovering: false,
     };
 
-    /// Whether a reassignment is in progress.
     pub(crate) const fn is_reassigned(&self) -> bool {
         !self.removing.is_empty() || !self.adding.is_empty()
     }

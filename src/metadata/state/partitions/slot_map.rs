@@ -105,7 +105,6 @@ impl SlotMap {
         Some(map)
     }
 
-    /// Counts the partitions.
     pub(super) fn len(&self) -> usize {
         let runs = self.runs.iter().map(|run| run.len as usize);
         runs.chain(self.blocks.values().map(|block| block.slots.len())).sum()
