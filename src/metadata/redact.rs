@@ -14,9 +14,9 @@ use super::command::Concealer;
 use super::config::is_plain;
 use super::state::history::History;
 use super::{
-    ClientConfig, ConfigChange, ConfigOperation, ConfigRecord, ConfigValue, DelegationToken, Fact,
-    Fallbacks, HistoryPage, HistoryQuery, Kind, Piece, ResourceType, ScramKeys, SecurityRecord,
-    State, Switch, stored,
+    ClientConfig, ConfigChange, ConfigOperation, ConfigRecord, ConfigValue, Fact, Fallbacks,
+    HistoryPage, HistoryQuery, Kind, Piece, ResourceType, ScramKeys, SecurityRecord, State, Switch,
+    stored,
 };
 
 /// The configs of groups and of client metrics whose values are words, by the ends of their names.
@@ -183,10 +183,6 @@ impl Concealer for Secrets<'_> {
         }
     }
 
-    fn token(&mut self, token: &mut DelegationToken) {
-        self.token_id(&mut token.id);
-    }
-
     /// A piece that cannot be read loses all its records.
     fn piece(&mut self, piece: &mut Piece) {
         let mut records = piece.records().unwrap_or_default();
@@ -199,7 +195,7 @@ impl Concealer for Secrets<'_> {
                 Fact::Config(config) => self.config(config),
                 Fact::ClientConfig(config) => self.client_config(config),
                 Fact::Security(record) => self.security(record),
-                Fact::Token(token) => self.token(token),
+                Fact::Token(token) => self.token_id(&mut token.id),
                 Fact::RemoveToken(id) => self.token_id(id),
                 Fact::Nothing
                 | Fact::Voters(_)

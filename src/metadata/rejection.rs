@@ -27,10 +27,6 @@ impl Rejection {
         let loss = format!("the nodes have lost changes that are known to {witness}");
         Self::new(code, format!("{what} are held, because {loss}; see `yakt health`"))
     }
-
-    pub const fn kind(&self) -> RejectionKind {
-        self.code.kind()
-    }
 }
 
 /// The kind of a rejection. It determines the HTTP status.

@@ -31,7 +31,9 @@ pub use self::broker::{Incarnation, RegisterBroker, Session, UnregisterBroker, U
 pub use self::comparison::{ChosenLeader, ChosenLeaders, DivergentFetch, ElectionCause, LogEnd};
 pub use self::finding::{BrokerFile, ElectionRule, Finding};
 pub use self::healing::{Harm, HealChange, HealSettings, JobScope, ScopedGoal};
-pub use self::inherited::{BrokerChange, Fact, Inherited, Original, PartitionChange, Piece};
+pub use self::inherited::{
+    BrokerChange, Fact, Inherited, KafkaVoter, Original, PartitionChange, Piece,
+};
 pub use self::job::{JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace};
 pub use self::kafka::{Fallbacks, KafkaResource, PartitionRepair, ReplicaDirectory, TokenPeriod};
 pub use self::partition::{
@@ -42,11 +44,8 @@ pub use self::setting::{
     AllocateProducerIds, AlterConfigs, ConfigChange, ConfigOperation, RegisterProducer,
     UpdateFeature,
 };
+pub use self::switch::{Claim, Position, Switch, TransferPiece};
 pub use self::topic::{CreatePartitions, CreateTopic, DeleteTopic, Layout};
-pub use self::{
-    inherited::KafkaVoter,
-    switch::{Claim, Position, Switch, TransferPiece},
-};
 
 /// A command, and the facts about its sender. This is the content of a log entry.
 ///
@@ -272,7 +271,7 @@ impl Command {
             Self::AlterScram { changes, .. } => {
                 changes.iter_mut().filter_map(|(_, keys)| keys.as_mut()).for_each(ScramKeys::blank);
             }
-            Self::CreateToken(token) => concealer.token(token),
+            Self::CreateToken(token) => concealer.token_id(&mut token.id),
             Self::AlterToken { id, .. } => concealer.token_id(id),
             Self::NoteSettings(settings) => concealer.fallbacks(settings),
             Self::Switch { step, .. } => concealer.switch(step),
@@ -332,7 +331,6 @@ pub(crate) trait Concealer {
     fn client_config(&mut self, config: &mut ClientConfig);
     fn fallbacks(&mut self, settings: &mut Fallbacks);
     fn security(&mut self, record: &mut SecurityRecord);
-    fn token(&mut self, token: &mut DelegationToken);
     fn token_id(&mut self, id: &mut String);
     fn switch(&mut self, step: &mut Switch);
     fn piece(&mut self, piece: &mut Piece);

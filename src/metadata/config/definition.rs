@@ -2,10 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use serde::Serialize;
-
 /// One config of a topic or a broker.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConfigDefinition {
     pub name: &'static str,
     /// The values that the config can have.
@@ -26,7 +24,7 @@ impl ConfigDefinition {
 }
 
 /// The values that a config can have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigType {
     /// `true` or `false`.
     Boolean,

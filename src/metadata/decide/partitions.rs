@@ -31,12 +31,13 @@ impl Decider<'_> {
             None => self.first_isr(&replicas),
         };
         let (partition_epoch, leader_epoch) = first_epochs(self.state, number);
+        let code = RejectionCode::InvalidReassignment;
         let fields = PartitionRecord {
             partition_id: *partition_id,
             topic: *topic,
             leader: self.chosen_leader(change.leader, &replicas, &isr)?,
-            removing: self.reassigned(&change.removing, &replicas, "removingReplicas")?,
-            adding: self.reassigned(&change.adding, &replicas, "addingReplicas")?,
+            removing: self.among(&replicas, &change.removing, code, "removingReplicas")?,
+            adding: self.among(&replicas, &change.adding, code, "addingReplicas")?,
             replicas,
             isr,
             partition_epoch,
@@ -124,15 +125,6 @@ impl Decider<'_> {
             return Err(Rejection::new(RejectionCode::BrokerFenced, message));
         }
         Ok(isr)
-    }
-
-    fn reassigned(
-        &self,
-        brokers: &[BrokerRef],
-        replicas: &[BrokerId],
-        field: &str,
-    ) -> Result<Vec<BrokerId>, Rejection> {
-        self.among(replicas, brokers, RejectionCode::InvalidReassignment, field)
     }
 
     fn chosen_leader(

@@ -116,8 +116,9 @@ fn replicas_in_a_failed_directory_leave_the_isr_and_are_not_elected() {
     cluster.assign(2, 0);
     assert_eq!(cluster.led(2), (vec![], false));
     let unassigned = Uuid::from_u128(1);
-    let directories = cluster.state.replica_directories(&topic("t"), nth(1));
-    assert_eq!(directories, Some(vec![directory(1, 1), unassigned]));
+    let slot = cluster.state.slot_of(&topic("t"), nth(1)).unwrap();
+    let directories = cluster.state.moved_directories(cluster.state.partition_table().row(slot));
+    assert_eq!(directories.as_deref(), Some(&[directory(1, 1), unassigned][..]));
 }
 
 #[test]

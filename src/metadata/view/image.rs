@@ -51,10 +51,6 @@ fn list<R: Fields>(
 }
 
 impl Image<'_> {
-    pub const fn kind(&self) -> SnapshotKind {
-        self.kind
-    }
-
     /// The lists, in the order in which the image serialises them. For readers that serialise a
     /// large image piece by piece.
     pub fn lists(&self) -> Vec<(&'static str, Records)> {

@@ -207,7 +207,7 @@ impl KafkaMode {
             security.replay(record);
         }
         for mut token in self.security.tokens.values().cloned() {
-            concealer.token(Arc::make_mut(&mut token));
+            concealer.token_id(&mut Arc::make_mut(&mut token).id);
             security.replay_token(token, true);
         }
         self.security = security;

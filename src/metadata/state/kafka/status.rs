@@ -11,8 +11,8 @@ use super::takeover::Takeover;
 use crate::migrate::rules::Rule;
 use crate::state::{Divergence, KafkaMode, LeadClaim, Row, SealProof, Slot, State};
 use crate::{
-    BrokerId, FeatureLevelRecord, KafkaVoter, METADATA_VERSION, PartitionId, PartitionKey, Phase,
-    Position, Rejection, RejectionCode, Uuid, level, named,
+    BrokerId, FeatureLevelRecord, KafkaVoter, METADATA_VERSION, PartitionKey, Phase, Position,
+    Rejection, RejectionCode, Uuid, level, named,
 };
 
 /// The states of an unfinished migration from `ZooKeeper`.
@@ -275,13 +275,6 @@ impl State {
     /// The directories of a partition's replicas, unless all of them are certainly at home.
     pub fn moved_directories(&self, row: &Row) -> Option<Arc<[Uuid]>> {
         self.kafka()?.directories.moved(row)
-    }
-
-    /// The log directory of each replica of a partition. `None` outside Kafka mode.
-    pub fn replica_directories(&self, topic: &Uuid, id: PartitionId) -> Option<Vec<Uuid>> {
-        let slot = self.slot_of(topic, id)?;
-        let (row, directories) = (self.partitions.row(slot), &self.kafka()?.directories);
-        Some(row.lists().all.iter().map(|id| directories.of(row, *id)).collect())
     }
 
     /// Whether a replica may lead, provided that it is in sync.
