@@ -42,27 +42,9 @@ pub struct Feature {
 
 /// All features outside Kafka mode, sorted by name. The levels are those of Kafka 4.0.
 pub const FEATURES: &[Feature] = &[
-    Feature {
-        name: "group.version",
-        level_min: 1,
-        level_max: 1,
-        level_initial: 1,
-        is_downgrade_lossy: false,
-    },
-    Feature {
-        name: "metadata.version",
-        level_min: 7,
-        level_max: 25,
-        level_initial: 25,
-        is_downgrade_lossy: true,
-    },
-    Feature {
-        name: "transaction.version",
-        level_min: 1,
-        level_max: 2,
-        level_initial: 2,
-        is_downgrade_lossy: false,
-    },
+    Feature::lossless("group.version", 1, 1, 1),
+    Feature { is_downgrade_lossy: true, ..Feature::lossless(METADATA_VERSION, 7, 25, 25) },
+    Feature::lossless("transaction.version", 1, 2, 2),
 ];
 
 /// All features in Kafka mode, sorted by name.

@@ -220,8 +220,7 @@ impl SizeEstimate<'_> {
 
     fn registration_growth(&self, broker: &RegisterBroker) -> usize {
         let Some(session) = &broker.session else { return BROKER_BYTES };
-        let former = self.0.broker_table().latest(broker.broker_id);
-        if former.is_some_and(|former| !former.fields.is_closed()) {
+        if self.0.broker_table().is_live(broker.broker_id) {
             return 0;
         }
         let features = session.features.keys().map(FeatureName::as_str);

@@ -262,9 +262,8 @@ impl<'a> Proposed<'a> {
 
     fn check_brokers(&self) -> Result<(), String> {
         for rule in self.affected(ResourceType::Broker) {
-            let brokers = self.state.broker_table().by_id().values().map(|broker| &broker.fields);
-            for broker in brokers.filter(|broker| !broker.is_closed()) {
-                self.check_rule(rule, &ConfigResource::Broker(Some(broker.broker_id)))?;
+            for broker in self.state.brokers() {
+                self.check_rule(rule, &ConfigResource::Broker(Some(broker.fields.broker_id)))?;
             }
         }
         Ok(())

@@ -181,9 +181,8 @@ impl Decider<'_> {
     /// Checks the part of a registration that only brokers with a session have.
     fn check_session(&self, id: BrokerId, session: &Session) -> Result<(), Rejection> {
         let Session { listeners, log_dirs, features, .. } = session;
-        let invalid = |message: &str| {
-            Err(Rejection::new(RejectionCode::InvalidRegistration, message.to_owned()))
-        };
+        let invalid =
+            |message: &str| Err(Rejection::new(RejectionCode::InvalidRegistration, message));
         if log_dirs.is_empty() {
             return invalid("logDirs: a broker with a session needs at least one log directory");
         }

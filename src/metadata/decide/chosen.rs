@@ -27,7 +27,7 @@ impl Decider<'_> {
             return Err(Rejection::new(RejectionCode::StalePartitionEpoch, message));
         }
         let entries = repaired.iter().filter_map(|(slot, next)| self.next_partition(*slot, next));
-        Ok(Decision { answer: None, ..Decision::records(entries) })
+        Ok(Decision::steps(entries.map(Step::Replay)))
     }
 
     /// The partition under its new leader. A repair `ends_move` if that leader completes it.

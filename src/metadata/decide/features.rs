@@ -15,9 +15,7 @@ impl Decider<'_> {
     /// Whether the cluster is too new to lose data by a lower level. Kafka's operators choose the
     /// first levels when they format the disks.
     fn may_choose_features(&self) -> bool {
-        self.state.rules().has(Rule::ChosenFeatures)
-            && self.brokers().by_id().is_empty()
-            && self.topics().len() == 0
+        self.state.rules().has(Rule::ChosenFeatures) && self.state.is_unused()
     }
 
     /// Sets several levels: all of them, or none.

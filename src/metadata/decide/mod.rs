@@ -71,9 +71,14 @@ impl Decision {
         Self { answer: entries.peek().cloned(), steps: entries.map(Step::Replay).collect() }
     }
 
+    /// The command takes these steps, and has no main object.
+    fn steps(steps: impl IntoIterator<Item = Step>) -> Self {
+        Self { answer: None, steps: steps.into_iter().collect() }
+    }
+
     /// The command only leaves `note`.
     fn note(note: Note) -> Self {
-        Self { answer: None, steps: [Step::Note(note)].into() }
+        Self::steps([Step::Note(note)])
     }
 
     fn answering(self, answer: impl Into<Entry>) -> Self {

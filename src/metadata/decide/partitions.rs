@@ -6,7 +6,7 @@ use super::elections::Unclean;
 use super::{Decider, Decision};
 use crate::limits::{ELECTIONS_MAX, REPLICAS_MAX};
 use crate::migrate::rules::Rule;
-use crate::state::{BrokerEntry, Entry, Replicas, Row, Slot, first_epochs};
+use crate::state::{BrokerEntry, Entry, Replicas, Row, Slot, TopicNumber, first_epochs};
 use crate::{
     AlterPartition, BrokerId, BrokerRef, CreatePartition, ElectLeaders, Election, Incarnation,
     IsrMember, LeaderChoice, PartitionId, PartitionRecord, Rejection, RejectionCode, Stamped, Uuid,
@@ -15,9 +15,7 @@ use crate::{
 impl Decider<'_> {
     pub(super) fn create_partition(&self, change: &CreatePartition) -> Result<Decision, Rejection> {
         let CreatePartition { topic, partition_id, .. } = change;
-        let Some(number) = self.topics().number(topic) else {
-            return Err(unknown_topic(topic));
-        };
+        let number = self.topic_number(topic)?;
         if self.partitions().slot(number, *partition_id).is_some() {
             let name = &self.topics()[number].fields.name;
             let message = format!("partition {partition_id} of topic {name} already exists");
@@ -153,8 +151,15 @@ impl Decider<'_> {
         }
     }
 
+    pub(super) fn topic_number(&self, topic: &Uuid) -> Result<TopicNumber, Rejection> {
+        self.topics().number(topic).ok_or_else(|| {
+            let message = format!("there is no topic with the topicUUID {topic}");
+            Rejection::new(RejectionCode::UnknownTopic, message)
+        })
+    }
+
     pub(super) fn slot(&self, topic: &Uuid, id: PartitionId) -> Result<Slot, Rejection> {
-        let number = self.topics().number(topic).ok_or_else(|| unknown_topic(topic))?;
+        let number = self.topic_number(topic)?;
         self.partitions().slot(number, id).ok_or_else(|| {
             let message = format!("topic {topic} has no partition {id}");
             Rejection::new(RejectionCode::UnknownPartition, message)
@@ -301,15 +306,11 @@ impl Decider<'_> {
                 Err(rejection) => drop(refused.get_or_insert(rejection)),
             }
         }
-        let records: Vec<Entry> = elected.into_values().collect();
-        match (records.first(), refused) {
-            (Some(_), _) => Ok(Decision::records(records)),
-            (None, Some(refused)) => Err(refused),
-            (None, None) => {
-                let message = "an election needs at least one partition";
-                Err(Rejection::new(RejectionCode::ElectionNotNeeded, message))
-            }
+        if !elected.is_empty() {
+            return Ok(Decision::records(elected.into_values()));
         }
+        let message = "an election needs at least one partition";
+        Err(refused.unwrap_or_else(|| Rejection::new(RejectionCode::ElectionNotNeeded, message)))
     }
 
     /// The record of a partition after an election.
@@ -351,11 +352,6 @@ impl Decider<'_> {
         }
         Ok(entry)
     }
-}
-
-pub(super) fn unknown_topic(topic: &Uuid) -> Rejection {
-    let message = format!("there is no topic with the topicUUID {topic}");
-    Rejection::new(RejectionCode::UnknownTopic, message)
 }
 
 /// Formats `ids` for an error message. The list has at most [`REPLICAS_MAX`] ids.

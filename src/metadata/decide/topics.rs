@@ -1,6 +1,5 @@
 //! The rules for topics: creating them, adding partitions, and deleting them.
 
-use super::partitions::unknown_topic;
 use super::placement::{Placement, Spread};
 use super::step::{Step, next_id};
 use super::{Decider, Decision};
@@ -157,9 +156,7 @@ impl Decider<'_> {
         change: &CreatePartitions,
     ) -> Result<Decision, Rejection> {
         let CreatePartitions { topic, count, assignments, seed } = change;
-        let Some(number) = self.topics().number(topic) else {
-            return Err(unknown_topic(topic));
-        };
+        let number = self.topic_number(topic)?;
         let present: Vec<_> = self.partitions().of_topic(number, PartitionId::MIN).collect();
         let next = present.last().map_or(PartitionId::MIN, |(last, _)| next_id(*last));
         let more = (*count as usize).saturating_sub(present.len());
@@ -212,9 +209,7 @@ impl Decider<'_> {
 
     pub(super) fn delete_topic(&self, change: &DeleteTopic) -> Result<Decision, Rejection> {
         let uuid = change.topic;
-        let Some(number) = self.topics().number(&uuid) else {
-            return Err(unknown_topic(&uuid));
-        };
+        let number = self.topic_number(&uuid)?;
         if self.state.rules().has(Rule::KafkaConfigs)
             && !self.state.configs_in_force().deletes_topics()
         {
@@ -243,18 +238,14 @@ impl Decider<'_> {
 }
 
 fn check_partition_count(count: usize) -> Result<(), Rejection> {
-    let (code, message) = match count {
-        0 => (
-            RejectionCode::InvalidPartitionCount,
-            "a topic needs at least one partition".to_owned(),
-        ),
-        1..=PARTITIONS_CREATED_MAX => return Ok(()),
-        _ => {
-            let message = format!(
-                "one command creates at most {PARTITIONS_CREATED_MAX} partitions, not {count}"
-            );
-            (RejectionCode::TooManyPartitions, message)
-        }
-    };
-    Err(Rejection::new(code, message))
+    if count == 0 {
+        let message = "a topic needs at least one partition";
+        return Err(Rejection::new(RejectionCode::InvalidPartitionCount, message));
+    }
+    if count > PARTITIONS_CREATED_MAX {
+        let message =
+            format!("one command creates at most {PARTITIONS_CREATED_MAX} partitions, not {count}");
+        return Err(Rejection::new(RejectionCode::TooManyPartitions, message));
+    }
+    Ok(())
 }

@@ -81,7 +81,7 @@ impl Bookkeeping {
         let mut all = Self::default();
         for (slot, row) in state.partitions.iter() {
             let lists = row.lists();
-            if !lists.adding.is_empty() || !lists.removing.is_empty() {
+            if lists.is_reassigned() {
                 let key = (state.topics[row.topic()].fields.uuid, row.partition_id().get());
                 all.origins.insert(key, numbers(&state.partitions.origins().of(slot, &lists)));
             }

@@ -276,7 +276,7 @@ impl InvariantCheck<'_> {
         matches!(self.0.phase(), Phase::Leading | Phase::Returning(_) | Phase::Frozen(_))
     }
 
-    fn check_kafka(&self) -> Result<(), String> {
+    fn check_kafka(&self) -> Check {
         let state = self.0;
         let Some(kafka) = &state.kafka else { return Ok(()) };
         kafka.epochs.check(state.next_offset.get())?;
@@ -284,13 +284,10 @@ impl InvariantCheck<'_> {
         if !self.follows_own_rules() {
             return Ok(());
         }
-        if kafka.first_offset() >= state.next_offset {
-            return Err(format!("Kafka mode has no record at {}", kafka.first_offset()));
-        }
-        if let Some(clash) =
-            kafka.controllers().find(|controller| state.brokers.is_live(controller.id))
-        {
-            return Err(format!("a broker and a controller have the id {}", clash.id));
+        let first = kafka.first_offset();
+        ensure!(first < state.next_offset, "Kafka mode has no record at {first}");
+        for id in kafka.controllers().map(|controller| controller.id) {
+            ensure!(!state.brokers.is_live(id), "a broker and a controller have the id {id}");
         }
         // Usually, all replicas are at home, and no partition needs a look.
         let works_at_home = |id: &BrokerId| {

@@ -1,8 +1,8 @@
 //! The parts of the state that decide elections and answers, and that no snapshot shows.
 
 use super::State;
-use super::partitions::{LeadClaim, Standing};
-use crate::{Divergence, Record, Uuid};
+use super::partitions::{LeadClaim, Slot, Standing};
+use crate::{BrokerId, Divergence, Record, Uuid};
 
 /// A topic, the number of a partition, and a broker.
 type Replica = ((Uuid, u32), u32);
@@ -24,15 +24,18 @@ pub struct Unrecorded {
     pub resets: Vec<Record>,
 }
 
+fn replica(state: &State, slot: Slot, broker: BrokerId) -> Replica {
+    let (topic, id) = state.key_of(slot);
+    ((topic, id.get()), broker.get())
+}
+
 impl Unrecorded {
     pub fn of(state: &State) -> Self {
         let (mut all, mut losses) = (Self::default(), Vec::from_iter(&state.brokers.losses));
         losses.sort_by_key(|(_, stamp)| **stamp);
         all.losses.extend(losses.into_iter().map(|(id, _)| id.get()));
         for ((slot, id), mark) in state.partitions.marks.iter() {
-            let row = state.partitions.row(slot);
-            let topic = state.topics[row.topic()].fields.uuid;
-            let replica = ((topic, row.partition_id().get()), id.get());
+            let replica = replica(state, slot, id);
             let is_complete = mark.claim.map(|it| it == LeadClaim::Complete);
             all.displaced.extend(mark.is_displaced.then_some((replica, is_complete)));
             all.disputed.extend((mark.claim == Some(LeadClaim::Disputed)).then_some(replica));
@@ -51,12 +54,7 @@ impl Unrecorded {
 
     /// The members of last full ISRs that are in neither the ISR nor the ELR.
     pub fn members(state: &State) -> impl Iterator<Item = (Replica, Standing)> {
-        state.partitions.full_isrs.iter().map(|((id, slot), standing)| {
-            let row = state.partitions.row(slot);
-            (
-                ((state.topics[row.topic()].fields.uuid, row.partition_id().get()), id.get()),
-                standing,
-            )
-        })
+        let members = state.partitions.full_isrs.iter();
+        members.map(|((id, slot), standing)| (replica(state, slot, id), standing))
     }
 }

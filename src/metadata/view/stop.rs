@@ -109,12 +109,9 @@ impl Forecast {
             listed: BTreeMap::new(),
             found: Forecast::default(),
         };
+        let partitions = state.partition_table();
         for id in &running {
-            for row in state
-                .partition_table()
-                .in_sync(*id, Slot::MIN)
-                .map(|it| state.partition_table().row(it))
-            {
+            for row in partitions.in_sync(*id, Slot::MIN).map(|it| partitions.row(it)) {
                 let lists = row.lists();
                 let is_first = lists.isr.iter().find(|it| running.contains(it)) == Some(id);
                 if is_first && !lists.is_reassigned() {
@@ -122,10 +119,7 @@ impl Forecast {
                 }
             }
         }
-        state
-            .partition_table()
-            .reassigned()
-            .for_each(|it| search.examine_move(state.partition_table().row(it)));
+        partitions.reassigned().for_each(|it| search.examine_move(partitions.row(it)));
         let kinds = search.listed.into_values().flat_map(|mut all| {
             all.sort_by(|a, b| (&a.topic, a.partition_id).cmp(&(&b.topic, b.partition_id)));
             all

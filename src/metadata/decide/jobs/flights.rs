@@ -228,7 +228,7 @@ impl Draft<'_> {
         let (state, goal) = (self.decider.state, self.job(id)?.goal.clone());
         let watched = state.partition_table().reassigned().take(JOB_MOVES_MAX).filter_map(|slot| {
             let row = state.partition_table().row(slot);
-            let key = (state.topic_table()[row.topic()].fields.uuid, row.partition_id());
+            let key = state.key_of(slot);
             let now = row.lists().to_replicas();
             (goal.concerns(key.0, &now.removing) && self.jobs.flight(&key).is_none())
                 .then(|| (key, now.target()))

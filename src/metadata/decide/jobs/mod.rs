@@ -13,7 +13,6 @@ use std::sync::Arc;
 
 use yakt_base::machine::Timestamp;
 
-use super::partitions::unknown_topic;
 use super::step::Step;
 use super::{Decider, Decision};
 use crate::limits::{ENDED_JOBS_MAX, HISTORY_WINDOW, OPEN_JOBS_MAX, REPLICAS_MAX};
@@ -62,8 +61,7 @@ impl Decider<'_> {
             }
             _ => {
                 let (jobs, entries) = self.draft(change)?;
-                let steps = entries.into_iter().map(Step::Replay).collect();
-                Ok(Decision { answer: None, steps }.with_jobs(jobs))
+                Ok(Decision::steps(entries.into_iter().map(Step::Replay)).with_jobs(jobs))
             }
         }
     }
@@ -129,7 +127,7 @@ impl Decider<'_> {
             JobGoal::Replicate { topic, factor } => (topic, usize::from(*factor)),
         };
         let state = self.state;
-        let number = state.topic_table().number(topic).ok_or_else(|| unknown_topic(topic))?;
+        let number = self.topic_number(topic)?;
         let name = &state.topic_table()[number].fields.name;
         let present = state
             .partition(topic, PartitionId::MIN)

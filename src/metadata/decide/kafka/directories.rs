@@ -68,10 +68,8 @@ impl Decider<'_> {
             let row = self.partitions().row(*slot);
             row.lists().all.contains(&broker) && kafka.directories.of(row, broker) != *directory
         });
-        let mut decision = Decision::default();
         let replicas = moved.into_iter().collect::<Vec<_>>().into_iter();
-        decision.steps.push_back(Step::Assign { broker, replicas });
-        Ok(decision)
+        Ok(Decision::steps([Step::Assign { broker, replicas }]))
     }
 
     /// A partition without `broker` in its ISR, if that replica's directory has failed.

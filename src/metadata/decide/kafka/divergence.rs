@@ -24,7 +24,7 @@ impl Decider<'_> {
         }
         if fetch == DivergentFetch::Follows {
             let rest = self.state.divergence(broker).filter(|it| *it != Divergence::Unseen);
-            return Ok(Decision { answer: None, steps: [Step::Diverge(broker, rest)].into() });
+            return Ok(Decision::steps([Step::Diverge(broker, rest)]));
         }
         let divergence = if fetch == DivergentFetch::Reset {
             Divergence::Returning
@@ -42,7 +42,7 @@ impl Decider<'_> {
         let reset = (has_lost_records && fetch == DivergentFetch::Reset)
             .then_some(Step::Note(Note::Reset(broker)));
         let steps = reset.into_iter().chain([Step::Diverge(broker, Some(divergence)), partitions]);
-        Ok(Decision { answer: None, steps: steps.collect() })
+        Ok(Decision::steps(steps))
     }
 
     /// The steps after the registration of a new incarnation.

@@ -170,7 +170,7 @@ impl Decider<'_> {
             return Decision::default();
         }
         if self.state.phase() != Phase::Leading {
-            return Decision { answer: None, steps: [Step::Controllers(controllers)].into() };
+            return Decision::steps([Step::Controllers(controllers)]);
         }
         Decision::records([Entry::Controllers(controllers), kraft_version(self.now).into()])
     }

@@ -23,7 +23,7 @@ fn obstacle(message: String) -> Rejection {
 
 /// Brings the inherited objects of `state` under YAKt's rules.
 pub(crate) fn mend(state: &mut State, now: Timestamp) {
-    Decision { answer: None, steps: [Step::Mend(None)].into() }.take_all(state, now);
+    Decision::steps([Step::Mend(None)]).take_all(state, now);
 }
 
 impl Decider<'_> {
@@ -87,7 +87,7 @@ impl Decider<'_> {
             }
             _ => None,
         };
-        let mut decision = Decision { answer: None, steps: self.steps_of(step, tail).into() };
+        let mut decision = Decision::steps(self.steps_of(step, tail));
         if self.repeats_voters(step) {
             let controllers = &self.kafka()?.controllers;
             if !controllers.is_empty() {
@@ -136,7 +136,7 @@ impl Decider<'_> {
 
         let kafka = self.kafka()?;
         let own = &kafka.succession;
-        let end = own.tail.as_ref().map_or_else(|| self.state.kafka_position(), |tail| tail.end);
+        let end = self.state.sealed_position();
         Ok(match (own.phase, step) {
             (Shadow | Standing, Switch::Meet { cluster_id, .. }) => {
                 ["", cluster_id].contains(&kafka.cluster_id_text())
