@@ -65,6 +65,7 @@ fn is_rack_id(text: &str) -> bool {
 macro_rules! text {
     ($(#[$meta:meta])* $name:ident, $is_valid:ident, $expected:literal) => {
         #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, ToSchema)]
+        #[schema(value_type = String)]
         $(#[$meta])*
         // Clones share the text, because the record and several indexes contain the same name.
         pub struct $name(Arc<str>);
@@ -120,7 +121,6 @@ macro_rules! text {
 text! {
     /// A valid Kafka topic name: 1 to 249 characters of `a-z A-Z 0-9 . _ -`, but not `.` or `..`.
     #[schema(
-        value_type = String,
         min_length = 1,
         max_length = 249,
         pattern = r"^(?!\.{1,2}$)[a-zA-Z0-9._-]+$",
@@ -133,7 +133,6 @@ text! {
 text! {
     /// The name of a topic, or the beginning of names followed by `*`.
     #[schema(
-        value_type = String,
         pattern = r"^(\*|(?!\.{1,2}\*?$)[a-zA-Z0-9._-]{1,249}\*?)$",
         examples("pay-*")
     )]
@@ -145,7 +144,6 @@ text! {
     /// A host name or address: 1 to 255 characters without spaces and control characters. Nodes do
     /// not resolve it.
     #[schema(
-        value_type = String,
         min_length = 1,
         max_length = 255,
         pattern = r"^[^\s\u0000-\u001F\u007F-\u009F]+$",
@@ -157,7 +155,6 @@ text! {
 text! {
     /// The name of a security protocol: 1 to 64 characters of `a-z A-Z 0-9 . _ -`.
     #[schema(
-        value_type = String,
         min_length = 1,
         max_length = 64,
         pattern = "^[a-zA-Z0-9._-]+$",
@@ -170,7 +167,6 @@ text! {
 text! {
     /// The rack of a broker: up to 255 characters without control characters.
     #[schema(
-        value_type = String,
         max_length = 255,
         pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$",
         examples("rack-1")
@@ -181,7 +177,6 @@ text! {
 text! {
     /// The name of a broker's listener: 1 to 255 characters of `a-z A-Z 0-9 . _ -`.
     #[schema(
-        value_type = String,
         min_length = 1,
         max_length = 255,
         pattern = "^[a-zA-Z0-9._-]+$",
@@ -193,7 +188,6 @@ text! {
 text! {
     /// The name of a feature: 1 to 255 characters of `a-z A-Z 0-9 . _ -`.
     #[schema(
-        value_type = String,
         min_length = 1,
         max_length = 255,
         pattern = "^[a-zA-Z0-9._-]+$",
@@ -205,7 +199,6 @@ text! {
 text! {
     /// The name of a config: 1 to 255 characters of `a-z A-Z 0-9 . _ -`. The config need not exist.
     #[schema(
-        value_type = String,
         min_length = 1,
         max_length = 255,
         pattern = "^[a-zA-Z0-9._-]+$",
@@ -216,7 +209,7 @@ text! {
 
 text! {
     /// The value of a config: up to 32,767 characters. Each config also has its own rules.
-    #[schema(value_type = String, max_length = 32767, examples("604800000"))]
+    #[schema(max_length = 32767, examples("604800000"))]
     ConfigValue, is_config_value, "a config value (up to 32767 characters)"
 }
 
