@@ -13,7 +13,7 @@ use yakt_cluster::remote::settings::variable;
 use yakt_cluster::transport::authority::{Authority, Key, Validity};
 use yakt_cluster::transport::{Certificate, NODE_UNIT, read_pem};
 
-use super::files::{PRIVATE, PUBLIC, save};
+use super::files::{PRIVATE, PUBLIC, save_text};
 use super::{Failure, key, print, table};
 use crate::config::host_name;
 
@@ -139,11 +139,6 @@ impl Folder {
         self.0.join("ca.key")
     }
 
-    pub(super) fn write(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
-        save(path, text.as_bytes(), mode)
-            .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
-    }
-
     pub(super) fn create(&self, days: u32) -> Result<(), Failure> {
         if let Some(path) = [self.pem("ca"), self.key()].iter().find(|path| path.exists()) {
             return Err(format!(
@@ -157,9 +152,9 @@ impl Folder {
         // During a rotation, two authorities need different names.
         let name = format!("YAKt CA {:08x}", rt::random_uuid::<TokioEnv>().as_fields().0);
         let authority = Authority::create(&name, validity(days), Key::Random)?;
-        Self::write(&self.key(), authority.key().expose(), PRIVATE)?;
-        Self::write(&self.pem("crl"), &authority.revoke("", &[], TokioEnv.wall_clock())?, PUBLIC)?;
-        Self::write(&self.pem("ca"), authority.pem(), PUBLIC)
+        save_text(&self.key(), authority.key().expose(), PRIVATE)?;
+        save_text(&self.pem("crl"), &authority.revoke("", &[], TokioEnv.wall_clock())?, PUBLIC)?;
+        save_text(&self.pem("ca"), authority.pem(), PUBLIC)
     }
 
     fn open(&self) -> Result<Authority, Failure> {
@@ -187,7 +182,7 @@ impl Folder {
         let authority = self.open()?;
         let pem = authority.issue(name, unit, hosts, validity(days), Key::Random)?;
         let trusted = if self.1.is_some() && hosts.is_empty() { authority.pem() } else { "" };
-        Self::write(&self.pem(name), &format!("{}{trusted}", pem.expose()), PRIVATE)
+        save_text(&self.pem(name), &format!("{}{trusted}", pem.expose()), PRIVATE)
     }
 
     /// The certificates in `file`, which may also be a name in this directory.
@@ -271,11 +266,7 @@ fn revoke(folder: &Folder, files: &[PathBuf]) -> Result<(), Failure> {
         )
         .into());
     }
-    Folder::write(
-        &path,
-        &folder.open()?.revoke(&earlier, &revoked, TokioEnv.wall_clock())?,
-        PUBLIC,
-    )?;
+    save_text(&path, &folder.open()?.revoke(&earlier, &revoked, TokioEnv.wall_clock())?, PUBLIC)?;
     let place = if folder.1.is_some() {
         "beside the key of a node"
     } else {

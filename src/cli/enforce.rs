@@ -29,8 +29,7 @@ pub(super) async fn run(Args { dry_run, yes, remote }: Args) -> Result<(), Failu
     let remote = remote.open()?.verified().await?;
     let (node, _) = remote.first_node().await;
     let members = node.cluster().await?.nodes;
-    let ask =
-        async |it: &MemberStatus| (it.id, remote.node(&remote.of_member(&it.http)).checks().await);
+    let ask = async |it: &MemberStatus| (it.id, remote.member(&it.http).checks().await);
     let (mut rows, mut doubts) = (Vec::new(), Vec::new());
     for (id, answer) in join_all(members.iter().map(ask)).await {
         match answer {

@@ -6,7 +6,7 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
-use super::print;
+use super::{Failure, print};
 
 /// The mode of a file that only its owner may read.
 pub const PRIVATE: u32 = 0o600;
@@ -17,6 +17,12 @@ pub(super) const PUBLIC: u32 = 0o644;
 /// Replaces `file` in one step, and syncs it.
 pub fn save(file: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     save_checked(file, bytes, mode, |_| Ok(()))
+}
+
+/// Like [`save`], with an error that names the file.
+pub(super) fn save_text(file: &Path, text: &str, mode: u32) -> Result<(), Failure> {
+    save(file, text.as_bytes(), mode)
+        .map_err(|error| format!("cannot write {}: {error}", file.display()).into())
 }
 
 /// Like [`save`], for a file that exists. It keeps its owner and its mode, so that its readers can

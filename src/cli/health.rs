@@ -194,8 +194,7 @@ async fn idle_members(
 async fn different_keys(remote: &Endpoints, cluster: &ClusterStatus) -> Option<String> {
     remote.ca.as_ref()?;
     let ask = async |node: &MemberStatus| {
-        let checks =
-            remote.node(&remote.of_member(&node.http)).with_limit(SURVEY_LIMIT).checks().await;
+        let checks = remote.member(&node.http).with_limit(SURVEY_LIMIT).checks().await;
         Some((node.id, checks.ok()?.key_authorities)).filter(|(_, names)| !names.is_empty())
     };
     let all: Vec<_> = join_all(cluster.nodes.iter().map(ask)).await.into_iter().flatten().collect();
@@ -210,8 +209,7 @@ async fn different_keys(remote: &Endpoints, cluster: &ClusterStatus) -> Option<S
 /// Names the nodes that admit everybody, if other nodes do not.
 async fn open_nodes(remote: &Endpoints, cluster: &ClusterStatus) -> Option<String> {
     let ask = async |node: &MemberStatus| {
-        let caller =
-            remote.node(&remote.of_member(&node.http)).with_limit(SURVEY_LIMIT).caller().await;
+        let caller = remote.member(&node.http).with_limit(SURVEY_LIMIT).caller().await;
         Some((node.id, caller.ok()?.authenticates))
     };
     let answers = join_all(cluster.nodes.iter().map(ask)).await.into_iter().flatten();

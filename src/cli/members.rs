@@ -4,7 +4,7 @@ use yakt_base::program_name::PROGRAM;
 use yakt_cluster::node::NodeId;
 use yakt_cluster::remote::Remote;
 
-use super::recovery::recover::is_confirmed;
+use super::recovery::recover::confirm;
 use super::remote::{Endpoints, Positional};
 use super::{Failure, print, status};
 
@@ -168,10 +168,7 @@ pub(crate) async fn skip(SkipArgs { index, yes, change }: SkipArgs) -> Result<()
     if change.dry_run {
         return print::result(format_args!("entry {index} could be skipped"));
     }
-    let question = format!("skip entry {index} for good");
-    if !yes && !is_confirmed(&question)? {
-        return Err(format!("nothing was changed; give --yes to {question}").into());
-    }
+    confirm(yes, &format!("skip entry {index} for good"))?;
     node.skip_entry(index).await?;
     print::result(format_args!("entry {index} is skipped"))
 }
@@ -183,9 +180,7 @@ pub(crate) async fn dismiss(DismissArgs { node, yes, change }: DismissArgs) -> R
         return print::result(format_args!("node {node} could be dismissed"));
     }
     let question = format!("dismiss node {node}, and continue without the data that only it has");
-    if !yes && !is_confirmed(&question)? {
-        return Err(format!("nothing was changed; give --yes to {question}").into());
-    }
+    confirm(yes, &question)?;
     asked.dismiss_witness(node).await?;
     print::result(format_args!(
         "node {node} is dismissed. If it does not serve, keep its directory, and replace the node."

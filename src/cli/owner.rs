@@ -12,7 +12,7 @@ use yakt_base::program_name::{PROGRAM, SERVICE};
 use yakt_cluster::raft::CLAIMED_NAME;
 
 use super::Failure;
-use super::files::{PUBLIC, save};
+use super::files::{PUBLIC, save_text};
 
 const FILE_NAME: &str = "yakt.service";
 
@@ -69,7 +69,5 @@ pub(super) fn check(dir: &Path) -> Result<(), Failure> {
 /// Notes that `dir` has the data of this service.
 pub(super) fn note(dir: &Path) -> Result<(), Failure> {
     let Some(names) = SERVICE.get().filter(|_| PROGRAM.is_of_service()) else { return Ok(()) };
-    let path = dir.join(FILE_NAME);
-    save(&path, format!("{names}\n").as_bytes(), PUBLIC)
-        .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
+    save_text(&dir.join(FILE_NAME), &format!("{names}\n"), PUBLIC)
 }

@@ -168,6 +168,11 @@ impl Endpoints {
         Remote::fixed(TokioEnv, [addr]).with_credentials(self.credentials.clone()).without_retries()
     }
 
+    /// Like [`node`](Self::node), for the member that advertises `http`.
+    pub(super) fn member(&self, http: &str) -> Remote<()> {
+        self.node(&self.of_member(http))
+    }
+
     pub fn connection(&self, addr: &str) -> Connection<TokioEnv> {
         Connection::new(TokioEnv, addr).with_credentials(self.credentials.clone())
     }

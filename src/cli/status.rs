@@ -62,12 +62,7 @@ pub(super) async fn survey(remote: &Endpoints, cluster: &ClusterStatus) -> BTree
         if member.id == cluster.node {
             return Some(cluster.clone());
         }
-        let answer = remote
-            .node(&remote.of_member(&member.http))
-            .with_limit(SURVEY_LIMIT)
-            .cluster()
-            .await
-            .ok();
+        let answer = remote.member(&member.http).with_limit(SURVEY_LIMIT).cluster().await.ok();
         answer.filter(|it| (it.node, it.cluster_id) == (member.id, cluster.cluster_id))
     };
     let answers: Vec<_> =

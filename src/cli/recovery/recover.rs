@@ -111,9 +111,7 @@ pub(crate) async fn run<S: Extension>(args: Args) -> Result<(), Failure> {
     if args.dry_run {
         return print::result(format_args!("Nothing was changed. --yes would {question}."));
     }
-    if !args.yes && !is_confirmed(&question)? {
-        return Err(format!("nothing was changed; give --yes to {question}").into());
-    }
+    confirm(args.yes, &question)?;
     let node = survivor.node();
     let survivor = if args.tokens.keep_tokens { survivor.keeping_tokens() } else { survivor };
     survivor.recover(&TokioEnv).await.map_err(|error| explain(dir, error))?;
@@ -161,8 +159,7 @@ async fn running(
     members: &[&SummaryMember],
 ) -> Result<Vec<ClusterStatus>, Failure> {
     let asked = members.iter().filter(|member| !member.peer.http.is_empty()).map(|member| async {
-        let addr = remote.of_member(&member.peer.http);
-        (member.id, remote.node(&addr).with_limit(ANSWER_LIMIT).cluster().await)
+        (member.id, remote.member(&member.peer.http).with_limit(ANSWER_LIMIT).cluster().await)
     });
     let mut running = Vec::new();
     for (id, answer) in join_all(asked).await {
@@ -203,6 +200,14 @@ fn still_running(running: &[ClusterStatus]) -> String {
          and compare their directories with `{PROGRAM} recover`; or give --force",
         nodes.collect::<Vec<_>>().join(", ")
     )
+}
+
+/// Fails unless the user has given `--yes`, or confirms on a terminal.
+pub(crate) fn confirm(yes: bool, question: &str) -> Result<(), Failure> {
+    if yes || is_confirmed(question)? {
+        return Ok(());
+    }
+    Err(format!("nothing was changed; give --yes to {question}").into())
 }
 
 /// Asks on a terminal. Without one, the answer is no.

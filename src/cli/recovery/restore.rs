@@ -6,13 +6,11 @@ use yakt_base::program_name::PROGRAM;
 use yakt_cluster::env::TokioEnv;
 use yakt_cluster::node::NodeId;
 
-use super::recover::is_confirmed;
+use super::recover::confirm;
 use super::{
     Extension, TokenFlags, about, date, explain, named, read_backup, runnable, warn_of_counters,
 };
 use crate::{Failure, owner, print};
-
-const QUESTION: &str = "restore nevertheless";
 
 /// Write the first node of a new cluster from a backup.
 ///
@@ -52,10 +50,8 @@ pub(crate) async fn run<S: Extension>(
     let state = runnable(named(&file, "standard input"), backup.state::<S::Machine>())?;
     if let Ok(state) = &state
         && warn_of_counters(named(&file, "standard input"), state)?
-        && !yes
-        && !is_confirmed(QUESTION)?
     {
-        return Err(format!("nothing was changed; give --yes to {QUESTION}").into());
+        confirm(yes, "restore nevertheless")?;
     }
     let data = data.unwrap_or_else(|| PathBuf::from(format!("yakt-data/node-{id}")));
     backup.restore(&TokioEnv, &data, id).await.map_err(|error| explain(&data, error))?;

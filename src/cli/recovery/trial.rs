@@ -6,7 +6,7 @@ use yakt_cluster::env::TokioEnv;
 use yakt_cluster::node::Incompatible;
 use yakt_cluster::recovery::TrialError;
 
-use super::recover::is_confirmed;
+use super::recover::confirm;
 use super::{about, explain, read_survivor};
 use crate::{Failure, Service, owner, print};
 
@@ -67,10 +67,7 @@ pub(crate) async fn accept<S: Service>(AcceptArgs { dir, yes }: AcceptArgs) -> R
          index {}, although clients may have seen the old results.",
         survivor.earliest()
     ))?;
-    let question = format!("accept the new results on node {}", survivor.node());
-    if !yes && !is_confirmed(&question)? {
-        return Err(format!("nothing was changed; give --yes to {question}").into());
-    }
+    confirm(yes, &format!("accept the new results on node {}", survivor.node()))?;
     survivor.accept_results(&TokioEnv).await.map_err(|error| explain(&dir, error))?;
     print::result("Accepted. The next start stores its own results.")
 }

@@ -10,7 +10,7 @@ use yakt_cluster::transport::{NODE_UNIT, TlsOptions};
 
 use crate::cert::{AUTHORITY_DAYS, Folder};
 use crate::config::read_secret;
-use crate::files::PRIVATE;
+use crate::files::{PRIVATE, save_text};
 use crate::{Failure, print};
 
 /// The hosts in the certificate of a server.
@@ -31,11 +31,8 @@ impl Secrets {
             secrets.provide(&format!("node-{id}"), NODE_UNIT, &LOOPBACK)?;
         }
         if !secrets.token().exists() {
-            Folder::write(
-                &secrets.token(),
-                &format!("{}\n", random_token::<TokioEnv>().expose()),
-                PRIVATE,
-            )?;
+            let line = format!("{}\n", random_token::<TokioEnv>().expose());
+            save_text(&secrets.token(), &line, PRIVATE)?;
         }
         Ok(secrets)
     }
