@@ -19,7 +19,7 @@ use std::fmt::Debug;
 
 use yakt_base::machine::{Inspect, Timestamp};
 use yakt_cluster::raft::{LogEntry, Reply};
-use yakt_controller::kafka::inspect::{self, Proposed};
+use yakt_controller::kafka::inspect::Proposed;
 use yakt_metadata::{Command, Phase, State};
 use yakt_sim_engine::check::facts::Facts;
 use yakt_sim_engine::check::judge::{Judge, machine};
@@ -172,7 +172,7 @@ impl Judge for MetadataJudge {
     }
 
     fn is_switching(&self, state: &dyn Inspect) -> bool {
-        !matches!(inspect::phase(metadata(state)), Phase::Leading | Phase::Shadow)
+        !matches!(metadata(state).phase(), Phase::Leading | Phase::Shadow)
             || !self.failover.absent.is_empty()
     }
 

@@ -2,7 +2,6 @@
 
 use std::mem::take;
 
-use yakt_controller::kafka::inspect;
 use yakt_metadata::{Bookkeeping, ConfigResource, Phase, State};
 
 use super::super::Model;
@@ -13,7 +12,7 @@ use super::records::key;
 
 impl Model {
     pub(in super::super) fn start_kafka(&mut self, state: &State, kept: &mut Bookkeeping) {
-        let phase = inspect::phase(state);
+        let phase = state.phase();
         let (is_passive, is_frozen) = (phase != Phase::Leading, matches!(phase, Phase::Frozen(_)));
         let of_brokers =
             self.configs.iter().filter(|it| matches!(it.resource, ConfigResource::Broker(_)));

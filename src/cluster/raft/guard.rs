@@ -109,7 +109,7 @@ impl<E: Env> Guard<E> {
             // The log keeps no id of an entry below the last purged one. Terms never decrease along
             // a log (Raft §5.3). So an entry up to the last committed index cannot have a later
             // term than the last committed entry. Without this check, openraft mistook such an
-            // entry for an already purged entry (found by simulation: swarm, seed 7000000585).
+            // entry for an already purged entry.
             let contradicted = ours.or((theirs > committed).then_some(committed));
             if let Some(ours) = contradicted {
                 let (ours, theirs) = (TermIndex::of(ours), TermIndex::of(theirs));

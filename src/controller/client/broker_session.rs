@@ -209,8 +209,7 @@ impl<E: Env> Heart<E> {
             }
             let limit = if left.is_zero() { self.timeout } else { left };
             // The client must enforce this limit itself. If the call were cancelled instead, the
-            // client and its watches would stay with a silent node. (Found by simulation: fleet,
-            // seed 122700008083.)
+            // client and its watches would stay with a silent node.
             let answered = self.client.clone().with_limit(limit).heartbeat(&request).await;
             let state = match answered {
                 Ok(answer) => {

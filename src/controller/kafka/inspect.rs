@@ -6,7 +6,7 @@ use bytes::Bytes;
 use yakt_base::codec::DecodeError;
 use yakt_base::machine::Proposal;
 use yakt_base::machine::command::{self, Label};
-use yakt_metadata::{Command, Phase, State, Submission, Uuid};
+use yakt_metadata::{Command, State, Submission, Uuid};
 
 use super::encoder::Encoder;
 use super::protocol::batch::EncodedRecord;
@@ -102,11 +102,6 @@ pub fn snapshot(state: &State) -> Bytes {
 /// `state` without its jobs, cordons and history, which no record shows.
 pub fn without_jobs(state: &State) -> State {
     state.without_jobs().without_history()
-}
-
-/// The part that the nodes play beside Kafka's controllers.
-pub fn phase(state: &State) -> Phase {
-    state.phase()
 }
 
 /// Replaces the secrets in `state`, and forgets its history, as a report does.

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 use yakt_metadata::{
-    Acl, BrokerStatus, ClientConfig, ClientResource, ConfigRecord, ConfigSource, Entry,
-    FeatureName, FeatureRange, KRAFT_VERSION, KafkaController, KafkaVoter, Listener, Original,
-    PartitionEntry, Record, RegisterBrokerRecord, ResourceName, ResourceType, ScramMechanism,
-    SecurityRecord, State,
+    Acl, BrokerStatus, ClientConfig, ClientResource, ConfigRecord, ConfigSource, DelegationToken,
+    Entry, FeatureName, FeatureRange, KRAFT_VERSION, KafkaController, KafkaVoter, Listener,
+    Original, PartitionEntry, Record, RegisterBrokerRecord, ResourceName, ResourceType,
+    ScramMechanism, SecurityRecord, State,
 };
 
 use super::number::{int, ints, long};
@@ -98,15 +98,26 @@ pub(super) fn record(state: &State, record: Entry) -> LogRecord {
         Entry::Token(it, false) => {
             LogRecord::RemoveToken(records::RemoveTokenRecord { id: it.id.clone() })
         }
-        Entry::Token(it, true) => LogRecord::Token(records::TokenRecord {
-            owner: it.owner.clone(),
-            requester: it.requester.clone(),
-            renewers: it.renewers.clone(),
-            issued_ms: it.issued_ms,
-            expires_max_ms: it.expires_max_ms,
-            expires_ms: it.expires_ms,
-            id: it.id.clone(),
-        }),
+        Entry::Token(it, true) => {
+            let DelegationToken {
+                id,
+                owner,
+                requester,
+                renewers,
+                issued_ms,
+                expires_ms,
+                expires_max_ms,
+            } = (*it).clone();
+            LogRecord::Token(records::TokenRecord {
+                owner,
+                requester,
+                renewers,
+                issued_ms,
+                expires_max_ms,
+                expires_ms,
+                id,
+            })
+        }
         Entry::Registration(it, false) => {
             LogRecord::UnregisterController(records::UnregisterControllerRecord { id: int(it.id) })
         }

@@ -69,7 +69,7 @@ pub use self::migration::preflight;
 pub(crate) use self::partitions::PartitionQuery;
 pub(crate) use self::plans::{Depth, Disks, Reach, StoredReplica, Volume};
 pub(crate) use self::poll::{Poll, Polled};
-pub(crate) use self::scram::{SCRAM_ITERATIONS, scram_users};
+pub(crate) use self::scram::scram_users;
 pub(crate) use self::selection::Selection;
 pub(crate) use self::settings::config_resource;
 pub(crate) use self::topics::find_topic;

@@ -5,7 +5,7 @@ use yakt_cluster::env::{Env, rt};
 use super::{Service, ServiceError, WriteOptions};
 use crate::api::{AlterScramUserRequest, ScramUser};
 use yakt_cluster::node::ProposeError;
-pub(crate) use yakt_metadata::security::clients::SCRAM_ITERATIONS;
+use yakt_metadata::security::clients::SCRAM_ITERATIONS;
 use yakt_metadata::{Command, ScramMechanism, State};
 
 /// Largest length of a name and of a password, in bytes.

@@ -196,7 +196,7 @@ impl Oracle {
         let (version, index) = (state.active_version(), self.index.unwrap_or_default());
         let placed = placed(&command, state);
         if self.log.last().is_some_and(|last| last.version != version) {
-            probes::reach_event(match inspect::phase(state) {
+            probes::reach_event(match state.phase() {
                 Phase::Shadow => "a shadow activates a version",
                 Phase::Leading if self.inherited > 0 => "a restored cluster activates a version",
                 Phase::Leading if self.model.has_inherited() => "a version follows a takeover",

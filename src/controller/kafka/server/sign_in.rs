@@ -7,6 +7,7 @@ use tokio::sync::Semaphore;
 use yakt_cluster::env::{Env, rt};
 use yakt_cluster::node::Consistency;
 use yakt_metadata::ScramMechanism;
+use yakt_metadata::security::clients::SCRAM_ITERATIONS;
 
 use crate::kafka::fault::{Fault, verdict};
 use crate::kafka::local::LocalController;
@@ -17,7 +18,6 @@ use crate::kafka::protocol::security::{
 use crate::kafka::security::SaslMechanism;
 use crate::kafka::security::scram::{Greeting, WRONG_PASSWORD, is_same};
 use crate::kafka::session::{Call, Credential, Sasl, SignedIn};
-use crate::service::SCRAM_ITERATIONS;
 
 /// Delay before the refusal of a password: Kafka's `connection.failed.authentication.delay.ms`.
 const FAILURE_DELAY: Duration = Duration::from_millis(100);

@@ -23,7 +23,7 @@ use self::late::LateProofs;
 use self::news::QuorumNews;
 use self::outbid::Outbidder;
 use self::renewal::{Found, LeaderSearch, Renewal};
-use self::standing::Candidacy;
+use self::standing::FirstElection;
 
 pub(super) use self::context::{is_node, is_taken};
 pub(super) use self::exchange::{
@@ -123,10 +123,10 @@ struct Turn {
 enum Work {
     /// The work of the phase begins at this time.
     Due(Time),
-    Standing(Candidacy),
+    Standing(FirstElection),
     Claiming(ClaimWatch),
     Renewing(Renewal),
-    Leading(Box<Leader>),
+    Leading(Box<LeadingWork>),
     /// Waits for the first commit of the export.
     Frozen(LeaderSearch),
     /// Waits for the last request of the turn, or for the one before this last step.
@@ -134,7 +134,7 @@ enum Work {
 }
 
 /// The parts that run side by side while YAKt leads. A failure of one restarts all.
-struct Leader {
+struct LeadingWork {
     announcers: Announcers,
     outbidder: Outbidder,
     proofs: LateProofs,
@@ -214,10 +214,10 @@ impl Work {
     fn begin(cx: &mut Context<'_>) -> Self {
         match cx.state.phase() {
             Phase::Shadow => Self::awaiting(Request::Follow, cx),
-            Phase::Standing => Self::Standing(Candidacy::begin(cx)),
+            Phase::Standing => Self::Standing(FirstElection::begin(cx)),
             Phase::Sealing(claim) => Self::pursue(claim, Direction::Takeover, cx),
             Phase::Returning(claim) => Self::pursue(claim, Direction::Handback, cx),
-            Phase::Leading => Self::Leading(Box::new(Leader {
+            Phase::Leading => Self::Leading(Box::new(LeadingWork {
                 announcers: Announcers::begin(cx),
                 outbidder: Outbidder::begin(cx),
                 proofs: LateProofs::begin(cx),
@@ -314,7 +314,7 @@ impl Work {
     }
 }
 
-impl Leader {
+impl LeadingWork {
     fn receive(&mut self, part: Part, answer: Answer, cx: &mut Context<'_>) -> Result<(), Halt> {
         match part {
             Part::Announcer(voter) => self.announcers.receive(voter, answer, cx),

@@ -22,7 +22,7 @@ const ROUND_LIMIT: Duration = Duration::from_millis(500);
 const CHANGING: &str = "Kafka is changing its voters";
 
 /// The attempts to win. Each one passes through the stages in their order.
-pub(super) struct Candidacy {
+pub(super) struct FirstElection {
     deadline: Time,
     /// The reason why the last attempt has failed.
     reason: String,
@@ -50,7 +50,7 @@ enum Stage {
     GivingUp,
 }
 
-impl Candidacy {
+impl FirstElection {
     pub(super) fn begin(cx: &mut Context<'_>) -> Self {
         cx.ask(Part::Main, Request::CatchUp);
         Self {
