@@ -10,10 +10,11 @@ import unittest
 
 import files
 from harness import KAFKA, Host, output, run, until
+from support.codec import frame
 
 CLUSTER_AUTHORIZATION_FAILED = 31
 # Version 1 of Kafka's request DescribeCluster, for the controllers, without a client id.
-DESCRIBE_CONTROLLERS = struct.pack(">ihhihx?bx", 14, 60, 1, 1, -1, False, 2)
+DESCRIBE_CONTROLLERS = frame(60, 1, struct.pack(">x?bx", False, 2), correlation=1)
 SCRIPTS = {
     "kafka-storage.sh": "kafka.tools.StorageTool",
     "kafka-server-start.sh": "kafka.Kafka",

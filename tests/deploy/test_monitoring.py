@@ -5,16 +5,16 @@ import http.client
 import json
 import re
 import shutil
-import struct
 import unittest
 import urllib.parse
 
 import files
 from harness import KAFKA, PATIENCE, PROMETHEUS, Case, Host, output, run, until
+from support.codec import frame
 
 METRIC = re.compile(r"\b(?:(?:yakt|process|kafka)_\w+|up)\b")
 # Version 0 of Kafka's request ApiVersions, without a client id.
-API_VERSIONS = struct.pack(">ihhih", 10, 18, 0, 1, -1)
+API_VERSIONS = frame(18, 0, b"", correlation=1)
 
 
 class Rules(unittest.TestCase):

@@ -5,9 +5,10 @@ import socketserver
 import threading
 from pathlib import Path
 
-from kafka_commands import change, encode, next_offset, pack, start_broker
+from kafka_commands import change, next_offset, start_broker
 from nodes import HOST, KAFKA, NODES, Cluster, port, send, wait_for
 from recording import kill_and_save, read_metadata, take_snapshot
+from support.codec import blob, encode, pack, read_frame
 
 SETTINGS = ["enabled", "afterMs", "throttle", "maxMoves", "maxDown", "maintenance", "hold"]
 
@@ -18,10 +19,10 @@ class EmptyDisk(socketserver.StreamRequestHandler):
     def handle(self) -> None:
         # Nodes are killed, so a connection may end anywhere.
         with contextlib.suppress(ConnectionError):
-            while request := self.rfile.read(int.from_bytes(self.rfile.read(4), "big")):
+            while request := read_frame(self.rfile):
                 disk = (pack("h", 0), "/data", [], pack("qq", 100 << 30, 90 << 30))
                 answer = encode((request[4:8],)) + encode((0, pack("h", 0), [disk]))
-                self.wfile.write(pack("i", len(answer)) + answer)
+                self.wfile.write(blob(answer))
 
 
 class Brokers(socketserver.ThreadingTCPServer):

@@ -9,32 +9,28 @@ import struct
 import uuid
 
 from nodes import HOST, HTTP, KAFKA, Cluster, address, port, send, wait_for
+from support.codec import (
+    BROKER,
+    GROUP,
+    METRICS,
+    NO_TAGS,
+    NULL,
+    TOPIC,
+    compact,
+    encode,
+    frame,
+    pack,
+    read_frame,
+    tags,
+)
 
-NULL = b"\0"
-TOPIC, BROKER, METRICS, GROUP = 2, 4, 16, 32
 FEATURES = ["eligible.leader.replicas", "group", "kraft", "metadata", "share", "streams", "transaction"]
 
 
-def pack(kinds, *values):
-    return struct.pack(">" + kinds, *values)
-
-
-def encode(value):
-    """A tuple is a struct without tagged fields. An integer has 32 bits. Bytes are encoded already."""
-    if isinstance(value, tuple):
-        return b"".join(map(encode, value)) + NULL
-    if isinstance(value, list):
-        return pack("b", len(value) + 1) + b"".join(map(encode, value))
-    if isinstance(value, str):
-        return pack("b", len(value.encode()) + 1) + value.encode()
-    return value if isinstance(value, bytes) else pack("?" if isinstance(value, bool) else "i", value)
-
-
 def call(key: int, version: int, body: object, node: int = 1) -> bytes:
-    frame = pack("hhih", key, version, 0, -1) + NULL + encode(body)
     with socket.create_connection((HOST, port(node, KAFKA)), 60) as link, link.makefile("rb") as stream:
-        link.sendall(pack("i", len(frame)) + frame)
-        return stream.read(int.from_bytes(stream.read(4), "big"))[5:]
+        link.sendall(frame(key, version, NO_TAGS + encode(body)))
+        return read_frame(stream)[5:]
 
 
 def next_offset():
@@ -54,14 +50,14 @@ def leader_epoch(node: int = 1) -> int:
 
 
 def tagged(body, tag, value):
-    return encode(body)[:-1] + pack("bbb", 1, tag, len(encode(value))) + encode(value)
+    return encode(body)[:-1] + tags({tag: encode(value)})
 
 
 def forward(key, version, body):
     """Returns the answer in the envelope, without its header."""
-    request = pack("hhih", key, version, 0, -1) + NULL + encode(body)
+    request = frame(key, version, NO_TAGS + encode(body))[4:]
     parts = (request, pack("h", 0) + encode(("User", "ANONYMOUS", False)), bytes(4))
-    return bytes_at(change(58, 0, tuple(pack("b", len(it) + 1) + it for it in parts)), 0)[5:]
+    return bytes_at(change(58, 0, tuple(map(compact, parts))), 0)[5:]
 
 
 def fetch(offset: int, broker: int = -1, node: int = 1, last_epoch: int = -1) -> bytes:

@@ -1,6 +1,5 @@
 """Real brokers give the answers in contract.json. A test of the simulator asks its brokers the same."""
 
-import io
 import json
 import struct
 
@@ -16,6 +15,7 @@ from harness import (
     slow,
     until,
 )
+from support.codec import BROKER, NO_TAGS, Reader, encode
 from test_elections import Brokers
 
 CONTRACT = json.loads((HERE / "contract.json").read_text())["brokers"]
@@ -31,41 +31,24 @@ TIER = """
 """
 
 
-class Answer(io.BytesIO):
-    def take(self, form):
-        return struct.unpack(">" + form, self.read(struct.calcsize(">" + form)))
-
-    def size(self):
-        """The length of a compact array or text, or -1."""
-        number = shift = 0
-        while (byte := self.read(1)[0]) > 127:
-            number, shift = number | (byte & 127) << shift, shift + 7
-        return (number | byte << shift) - 1
-
-    def text(self):
-        size = self.size()
-        return None if size < 0 else self.read(size).decode()
-
-
 def call(addr, key, version, body):
     """A request of a flexible version. The answer begins after its throttle time."""
-    answer = Answer(wire.call(addr, key, version, b"\0" + body + b"\0")[1:])
-    return answer, answer.take("i")[0]
+    answer = Reader(wire.call(addr, key, version, NO_TAGS + body + NO_TAGS)[1:])
+    return answer, answer.take("i")
 
 
 def about(partition):
-    return b"\2\2t\2" + partition + b"\0\0"
+    return encode([("t", [(partition,)])])
 
 
 def ask_setting(addr, name):
-    body = bytes([2, wire.BROKER, 2]) + b"1\2" + bytes([len(name) + 1]) + name.encode() + b"\0\1\0"
-    answer, _ = call(addr, 32, 4, body)
-    _, (error,), _, _, _ = answer.size(), answer.take("h"), answer.text(), answer.take("b"), answer.text()
+    answer, _ = call(addr, 32, 4, encode([(bytes([BROKER]), "1", [name])]) + struct.pack("??", True, False))
+    _, error, _, _, _ = answer.length(), answer.take("h"), answer.compact(), answer.take("b"), answer.compact()
     in_file = None
-    if answer.size():
-        answer.text(), answer.text(), answer.take("?b?")
-        for _ in range(answer.size()):
-            _, value, (source, _) = answer.text(), answer.text(), answer.take("bb")
+    if answer.length():
+        answer.compact(), answer.compact(), answer.take("?b?")
+        for _ in range(answer.length()):
+            _, value, (source, _) = answer.compact(), answer.compact_text(), answer.take("bb")
             in_file = value if source == STATIC else in_file
     return {"error": error, "inFile": in_file}
 
@@ -80,13 +63,11 @@ def ask(addr, question):
         return {"error": error, "offset": offset}
     partition += struct.pack(">qiqi", question.get("offset", 2**63 - 1), question.get("lastEpoch", -1), -1, 1 << 20)
     answer, throttle = call(addr, 1, 12, struct.pack(">iiiibii", -3, 0, 0, 1 << 20, 0, 0, -1) + about(partition) + b"\1\1")
-    if not (answer.take("hi") and answer.size()):
+    if not (answer.take("hi") and answer.length()):
         return {"throttled": throttle > 0}
-    (error,), _, _ = answer.take("7xh24x"), answer.size(), answer.take("i")
-    records, end = answer.read(max(0, answer.size())), None
-    for _ in range(answer.size() + 1):
-        tag, field = answer.size() + 1, Answer(answer.read(answer.size() + 1))
-        end = list(field.take("iq")) if tag == 0 else end
+    error, _, _ = answer.take("7xh24x"), answer.length(), answer.take("i")
+    records, tags = answer.compact(), answer.tags()
+    end = list(Reader(tags[0]).take("iq")) if 0 in tags else None
     return {"error": error, "epochEnd": end, "records": bool(records)}
 
 

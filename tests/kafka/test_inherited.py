@@ -3,6 +3,7 @@
 import wire
 from harness import PROGRAM, Process, run, slow, until
 from migration import MigrationCase
+from support.codec import BROKER, TOPIC
 
 
 class Inherited(MigrationCase):
@@ -17,8 +18,8 @@ class Inherited(MigrationCase):
         }
         for topic, (name, value) in values.items():
             self.create_in_kafka(topic, self.brokers)
-            wire.set_config(first.addr, wire.TOPIC, topic, "min.insync.replicas", "1")
-            wire.set_config(first.addr, wire.TOPIC, topic, name, value)
+            wire.set_config(first.addr, TOPIC, topic, "min.insync.replicas", "1")
+            wire.set_config(first.addr, TOPIC, topic, name, value)
         self.start_shadow(1, "--kafka-properties", self.controllers[0].file)
         self.wait_until_ready("takeover")
         run(self.kafka_command("takeover", "--yes"))
@@ -52,8 +53,8 @@ class Inherited(MigrationCase):
     def rescue_odd_configs(self):
         broker, controller = self.servers[5], self.servers[0]
         for name, value in ("once set", "1"), ("once set", None), ("still set", "a-secret"), ("n" * 300, "1"):
-            wire.set_config(broker.addr, wire.BROKER, "", name, value)
-        wire.set_config(broker.addr, wire.BROKER, "05", "log.retention.ms", "864000000")
+            wire.set_config(broker.addr, BROKER, "", name, value)
+        wire.set_config(broker.addr, BROKER, "05", "log.retention.ms", "864000000")
         self.create_in_kafka("kept", [broker])
         broker.send("kept")
         controller.kill()

@@ -1,50 +1,13 @@
 """A client of Kafka's protocol with TLS and SASL. It keeps its connections, and never retries."""
 
-import io
 import socket
 import struct
-import time
 
-from wire import BROKER, crc32c, text, varint
+from support.codec import BROKER, NULL_TEXT, array, blob, frame, receive, text
 
 LEADER_NOT_AVAILABLE = 5
 # A broker waits this long for its followers.
 PRODUCE_MS = 2000
-NULL = struct.pack(">h", -1)
-
-
-def array(items):
-    items = list(items)
-    return struct.pack(">i", len(items)) + b"".join(items)
-
-
-def blob(data):
-    return struct.pack(">i", len(data)) + data
-
-
-def sized(data):
-    return varint(len(data)) + data
-
-
-def batch(key, value, producer=None):
-    """A batch of one message. With the id and the epoch of a `producer`, it begins a transaction."""
-    stamp = int(time.time() * 1000)
-    flags, identity = (0x10, (*producer, 0)) if producer else (0, (-1, -1, -1))
-    checked = struct.pack(">hiqqqhii", flags, 0, stamp, stamp, *identity, 1)
-    checked += sized(bytes(3) + sized(key) + sized(value) + bytes(1))
-    return struct.pack(">qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
-
-
-class Answer(io.BytesIO):
-    def take(self, form):
-        values = struct.unpack(">" + form, self.read(struct.calcsize(">" + form)))
-        return values if len(values) > 1 else values[0]
-
-    def text(self):
-        return self.read(max(0, self.take("h"))).decode()
-
-    def items(self):
-        return range(self.take("i"))
 
 
 class Refusal(OSError):
@@ -80,13 +43,9 @@ class Client:
         try:
             if addr not in self.links:
                 self.connect(addr)
-            self.links[addr].sendall(blob(struct.pack(">hhi", key, version, 7) + text("drill") + body))
+            self.links[addr].sendall(frame(key, version, body, 7, text("drill")))
             with self.links[addr].makefile("rb") as stream:
-                size = int.from_bytes(stream.read(4), "big")
-                answer = stream.read(size)
-            if not size or len(answer) < size:
-                raise ConnectionResetError(f"{addr} has closed the connection")
-            return Answer(answer[4:])
+                return receive(stream, addr)
         except OSError:
             if link := self.links.pop(addr, None):
                 link.close()
@@ -114,7 +73,7 @@ class Client:
         topics = {}
         for (topic, index), data in batches.items():
             topics.setdefault(topic, []).append(struct.pack(">i", index) + blob(data))
-        body = (text(transaction) if transaction else NULL) + struct.pack(">hi", -1, PRODUCE_MS)
+        body = (text(transaction) if transaction else NULL_TEXT) + struct.pack(">hi", -1, PRODUCE_MS)
         answer = self.call(addr, 0, 3, body + array(text(name) + array(it) for name, it in topics.items()))
         results = {}
         for _ in answer.items():
@@ -133,7 +92,7 @@ class Client:
         expect_success(answer, has_message=True)
 
     def set_default_quota(self, addr, kind, name, rate):
-        entry = array([text(kind) + NULL]) + array([text(name) + struct.pack(">d?", rate, False)])
+        entry = array([text(kind) + NULL_TEXT]) + array([text(name) + struct.pack(">d?", rate, False)])
         answer = self.call(addr, 49, 0, array([entry]) + b"\0")
         answer.take("ii")
         expect_success(answer, has_message=True)

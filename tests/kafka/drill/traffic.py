@@ -2,13 +2,15 @@
 
 import itertools
 import threading
+import time
 from contextlib import suppress
 from typing import NamedTuple
 
 import segments
-from client import LEADER_NOT_AVAILABLE, Client, batch
+from client import LEADER_NOT_AVAILABLE, Client
 from harness import until
 from judges import KEYS, name_of
+from support.codec import batch
 from wire import NOT_ENOUGH_REPLICAS
 
 # A quota allows a burst of ten seconds. The last batches of `images` are three times as large.
@@ -80,7 +82,7 @@ class Traffic:
     def send_to(self, addr, partitions, transaction, producer):
         serials = {it: next(self.serials) for it in partitions}
         batches = {
-            it: batch(b"%d" % (serial % KEYS), segments.value(serial, self.topics[it[0]].size), producer)
+            it: batch(b"%d" % (serial % KEYS), segments.value(serial, self.topics[it[0]].size), int(time.time() * 1000), producer)
             for it, serial in serials.items()
         }
         try:
