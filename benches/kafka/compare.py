@@ -23,8 +23,8 @@ from pathlib import Path
 from brokers import Observer, Sessions
 from protocol import Connection
 from quorum import Kafka, Quorum, Yakt
+from support.processes import ROOT, classpath
 
-ROOT = Path(__file__).resolve().parents[2]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 BROKERS = 6
 TOPIC_PARTITIONS = 1000
@@ -201,13 +201,13 @@ def prepare(options: argparse.Namespace) -> tuple[list[str], str]:
             sys.exit(f"the program {program} was not found")
     # The nodes must also end after a SIGTERM.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    classpath = subprocess.check_output([ROOT / "examples/kafka/classpath", options.kafka], text=True)
     java = ["java", *JAVA_FLAGS.split(), f"-Xmx{options.heap}", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
+    java += ["-cp", classpath(options.kafka)]
     if not options.yakt:
         subprocess.run(["cargo", "build", "--locked", "--release", "-p", "yakt"], cwd=ROOT, check=True)
     # The data goes here. The system's temporary folder may be in memory, where a sync costs nothing.
     TARGET.mkdir(parents=True, exist_ok=True)
-    return [*java, "-cp", classpath], options.yakt or str(TARGET / "release/yakt")
+    return java, options.yakt or str(TARGET / "release/yakt")
 
 
 def main() -> None:

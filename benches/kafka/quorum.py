@@ -1,6 +1,5 @@
 """A quorum of Kafka's controllers or of YAKt's nodes, as child processes on loopback."""
 
-import base64
 import os
 import subprocess
 import time
@@ -11,6 +10,8 @@ from pathlib import Path
 from typing import TypeVar
 
 from protocol import CLUSTER_ID, Connection, Refused
+from support.codec import new_id
+from support.processes import kill, spawn
 
 T = TypeVar("T")
 
@@ -36,14 +37,11 @@ class Quorum(ABC):
 
     def start(self, *nodes: int) -> None:
         for node in nodes or self.nodes:
-            with (self.folder / f"{node}.log").open("ab") as log:
-                self.processes[node] = subprocess.Popen(self.command(node), stdout=log, stderr=log)
+            self.processes[node] = spawn(self.command(node), self.folder / f"{node}.log")
 
     def kill(self, *nodes: int) -> None:
         for node in nodes or list(self.processes):
-            process = self.processes.pop(node)
-            process.kill()
-            process.wait()
+            kill(self.processes.pop(node))
 
     def at_any_node(self, attempt: Callable[[int], T], seconds: float = 180) -> T:
         """Tries the running nodes in turn, until `attempt` succeeds."""
@@ -96,7 +94,7 @@ class Kafka(Quorum):
         super().__init__(count, port_base, folder)
         self.java, self.settings = java, settings
         self.addresses = ",".join(f"127.0.0.1:{self.port(node)}" for node in self.nodes)
-        voters = ",".join(f"{self.id_base + node}@127.0.0.1:{self.port(node)}:{directory_id()}" for node in self.nodes)
+        voters = ",".join(f"{self.id_base + node}@127.0.0.1:{self.port(node)}:{new_id()}" for node in self.nodes)
         for node in self.nodes:
             self.format(node, "--initial-controllers", voters)
 
@@ -127,8 +125,3 @@ class Yakt(Quorum):
         words = [self.program, "node", "-i", str(node), "-a", f"127.0.0.1:{self.port(node) - 2}"]
         words += ["--kafka", f"127.0.0.1:{self.port(node)}", "--cluster-id", CLUSTER_ID, *self.flags]
         return [*words, "--data", str(self.folder / str(node)), *(["-e", earlier] if earlier else [])]
-
-
-def directory_id() -> str:
-    """A random id whose text does not begin with a dash."""
-    return base64.urlsafe_b64encode(b"\x42" + os.urandom(15)).decode().rstrip("=")

@@ -5,6 +5,7 @@ names and the certificates stay as they are. Only ports, paths and 0.0.0.0 are r
 """
 
 import contextlib
+import functools
 import http.client
 import itertools
 import json
@@ -15,12 +16,11 @@ import shutil
 import socket
 import ssl
 import subprocess
-import tempfile
-import time
 import unittest
-from pathlib import Path
 
 import files
+from support import processes
+from support.cases import scratch_folder
 
 PROGRAM = os.environ["YAKT_PROGRAM"]
 # These ports are below the range from which the system chooses.
@@ -29,10 +29,8 @@ HTTP, KAFKA, PROXY, PROMETHEUS, BROKER = range(RAFT + 1, RAFT + 6)
 PATIENCE = 120
 NETWORKS = itertools.count(1)
 
-
-def run(command, **options):
-    words = [str(word) for word in command]
-    return subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE, check=False, **options)
+run = functools.partial(processes.capture, timeout=PATIENCE)
+until = functools.partial(processes.until, seconds=PATIENCE)
 
 
 def output(done):
@@ -40,26 +38,14 @@ def output(done):
     return done.stdout + done.stderr
 
 
-def until(what, condition):
-    """The first true value of `condition`. A server that does not answer counts as false."""
-    deadline, last = time.monotonic() + PATIENCE, None
-    while time.monotonic() < deadline:
-        try:
-            if last := condition():
-                return last
-        except (OSError, http.client.HTTPException) as error:
-            last = error
-        time.sleep(0.1)
-    raise AssertionError(f"it never happened that {what}: {last!r}")
-
-
-class Host:
+class Host(processes.Logged):
     """A machine or a container. Its files are below `root`, and it runs one server."""
 
     def __init__(self, site, name):
         self.site, self.name, self.root = site, name, site.folder / name
         self.ip = f"127.29.{site.network}.{len(site.hosts) + 1}"
-        self.command, self.variables, self.child = [], {}, None
+        self.command, self.variables = [], {}
+        super().__init__(self.root / "log")
         self.root.mkdir()
         site.hosts.append(self)
 
@@ -95,14 +81,7 @@ class Host:
 
     def start(self):
         words = [self.local(str(word)) for word in self.command]
-        with (self.root / "log").open("ab") as log:
-            self.begin = log.tell()
-            options = {"env": self.environment(), "cwd": self.root, "stdin": subprocess.DEVNULL}
-            self.child = subprocess.Popen(words, stdout=log, stderr=log, **options)
-
-    def log(self):
-        """The log since the last start."""
-        return (self.root / "log").read_bytes()[self.begin :].decode(errors="replace")
+        self.launch(words, env=self.environment(), cwd=self.root, stdin=subprocess.DEVNULL)
 
     def wait(self):
         return self.child.wait(PATIENCE)
@@ -120,7 +99,7 @@ class Host:
 
     @contextlib.contextmanager
     def open(self, method, path, body=None, token=None, headers=None, port=HTTP):
-        assert self.child.poll() is None, f"{self.name} has stopped:\n{self.log()[-2000:]}"
+        assert self.runs(), f"{self.name} has stopped:\n{self.output()[-2000:]}"
         with contextlib.closing(http.client.HTTPConnection(self.name, port)) as connection:
             connection.sock = self.connect(port)
             headers = {"Content-Type": "application/json"} | (headers or {})
@@ -214,25 +193,16 @@ class Site:
         return host.ask("GET", f"/get_topic_by_name/{name}", token=self.token(), **options)[0] == 200
 
     def close(self):
-        for child in (host.child for host in self.hosts if host.child):
-            child.kill()
-            child.wait()
+        for host in self.hosts:
+            host.kill()
 
 
 class Case(unittest.TestCase):
     """A test with its own site. The folder stays after a failure."""
 
     def run(self, result=None):
-        self.site = Site(Path(tempfile.mkdtemp(prefix="yakt-deploy-")))
-        faults = len(result.failures) + len(result.errors)
-        try:
+        with scratch_folder("yakt-deploy-", result) as folder, contextlib.closing(Site(folder)) as self.site:
             return super().run(result)
-        finally:
-            self.site.close()
-            if faults == len(result.failures) + len(result.errors):
-                shutil.rmtree(self.site.folder)
-            else:
-                print(f"the logs are in {self.site.folder}")
 
     def assert_secured(self, node):
         self.assertEqual(node.ask("GET", "/cluster")[0], 401)

@@ -1,16 +1,14 @@
 """Kafka's side of the containers' examples: single requests to a node, and a real broker."""
 
-import functools
-import os
 import re
 import shlex
 import shutil
 import struct
-import unittest
 
 import files
-from harness import KAFKA, Host, output, run, until
+from harness import KAFKA, PATIENCE, Host, output, until
 from support.codec import frame
+from support.processes import classpath
 
 CLUSTER_AUTHORIZATION_FAILED = 31
 # Version 1 of Kafka's request DescribeCluster, for the controllers, without a client id.
@@ -23,21 +21,12 @@ SCRIPTS = {
     "kafka-console-consumer.sh": "org.apache.kafka.tools.consumer.ConsoleConsumer",
 }
 
-slow = unittest.skipUnless(os.environ.get("YAKT_SLOW"), "`.ci/release brokers` runs it")
-
 
 def describe_controllers(node, user):
     """The error code that the owner of a certificate gets."""
     with node.connect(KAFKA, identity=node.site.pki / f"{user}.pem") as kafka, kafka.makefile("rb") as answer:
         kafka.sendall(DESCRIBE_CONTROLLERS)
         return struct.unpack(">13xh", answer.read(15))[0]
-
-
-@functools.cache
-def classpath():
-    done = run([files.EXAMPLES.parent / "kafka/classpath", "4.4.0"])
-    output(done)
-    return done.stdout
 
 
 class Broker(Host):
@@ -70,11 +59,12 @@ class Broker(Host):
     def start(self):
         hosts = self.environment()["NSS_WRAPPER_HOSTS"]
         java = ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", f"-Djdk.net.hosts.file={hosts}"]
+        java += ["-cp", classpath("4.4.0", PATIENCE)]
         for name, main in SCRIPTS.items():
             script = self.site.folder / "bin" / name
-            script.write_text(f'#!/bin/sh\nLD_PRELOAD= exec {shlex.join(java)} -cp {classpath()} {main} "$@"\n')
+            script.write_text(f'#!/bin/sh\nLD_PRELOAD= exec {shlex.join(java)} {main} "$@"\n')
             script.chmod(0o755)
         self.command = ["sh", "-ec", files.readme("broker start")]
         super().start()
-        until("the broker starts", lambda: "Kafka Server started" in self.log() or self.child.poll() is not None)
-        assert self.child.poll() is None, self.log()[-3000:]
+        until("the broker starts", lambda: "Kafka Server started" in self.output() or not self.runs())
+        assert self.runs(), self.output()[-3000:]

@@ -5,7 +5,8 @@ import shutil
 
 import files
 from harness import BROKER, HTTP, KAFKA, Case, output, until
-from kafka import CLUSTER_AUTHORIZATION_FAILED, Broker, describe_controllers, slow
+from kafka import CLUSTER_AUTHORIZATION_FAILED, Broker, describe_controllers
+from support.cases import slow
 
 IMAGE = files.image()
 ENTRYPOINT = json.loads(IMAGE["ENTRYPOINT"][-1])
@@ -34,7 +35,7 @@ class Containers(Case):
         broker.start()
         # The broker must find the next leader by its name.
         site.nodes[until("a node leads", lambda: site.nodes[0].cluster()["leader"]) - 1].stop()
-        node = next(it for it in site.nodes if it.child.poll() is None)
+        node = next(it for it in site.nodes if it.runs())
         created = broker.follow("broker use", node)
         self.assertIn("Created topic orders", output(created))
         topic = f"--bootstrap-server {broker.name}:{BROKER} --command-config pki/admin.properties --topic orders"
@@ -168,7 +169,7 @@ class Kubernetes(Containers):
         for pod in pods:
             pod.child.terminate()
         self.assertEqual([pod.wait() for pod in pods], [0] * 5)
-        for line in pods[0].log().splitlines():
+        for line in pods[0].output().splitlines():
             json.loads(line)
 
         # The default policy would wait here for ever.
@@ -196,7 +197,7 @@ class Kubernetes(Containers):
         for pod in others:
             pod.wait()
         first.start()
-        until("the first pod waits", lambda: "waiting for a cluster" in first.log())
+        until("the first pod waits", lambda: "waiting for a cluster" in first.output())
         self.assert_alive_but_not_ready(first)
         for pod in others:
             pod.start()
@@ -210,7 +211,7 @@ class Kubernetes(Containers):
         self.give_empty_volume(first)
         first.start()
         self.assertEqual(first.wait(), 1)
-        self.assertIn("is a member with another data directory", first.log())
+        self.assertIn("is a member with another data directory", first.output())
         self.remove_node_1(second)
         first.start()
         self.assertEqual(site.wait_for_cluster(), cluster)

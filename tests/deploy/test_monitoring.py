@@ -43,7 +43,7 @@ class Prometheus(Case):
         server.start()
 
     def get(self, path):
-        assert self.server.child.poll() is None, self.server.log()[-2000:]
+        assert self.server.runs(), self.server.output()[-2000:]
         connection = http.client.HTTPConnection(self.server.ip, PROMETHEUS, timeout=PATIENCE)
         with contextlib.closing(connection):
             connection.request("GET", f"/api/v1/{path}")

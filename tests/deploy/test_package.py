@@ -130,7 +130,7 @@ class Debian(Installation):
         # A node that is started before it has its keys exits, and systemd does not restart it.
         self.configure(node)
         node.start()
-        self.assertEqual(node.wait(), 2, node.log())
+        self.assertEqual(node.wait(), 2, node.output())
         self.assertEqual(contents(node.path("/var/lib/yakt")), {})
 
     def test_lintian_finds_no_error(self):

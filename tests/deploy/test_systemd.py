@@ -32,7 +32,7 @@ class Unit(Case):
         last = site.nodes[-1]
         self.assertTrue(any(last.path("/var/lib/yakt").iterdir()))
         remove = files.readme("client").replace("yakt health", "yakt remove --node 5")
-        until("node 5 is removed", lambda: last.child.poll() is not None or site.shell(remove).returncode == 0)
+        until("node 5 is removed", lambda: not last.runs() or site.shell(remove).returncode == 0)
         self.assertIn(last.wait(), final)
 
         with last.path("/etc/yakt/yakt.toml").open("a") as settings:

@@ -5,9 +5,10 @@ import json
 import socket
 import subprocess
 import threading
-import time
 import urllib.error
 import urllib.request
+
+from support.processes import kill, until
 
 # A later node on a recorded directory calls its former addresses. No test listens on this one.
 HOST = "127.0.53.1"
@@ -26,15 +27,7 @@ def address(node, kind):
 
 
 def wait_for(event, check):
-    deadline, last = time.monotonic() + 60, None
-    while time.monotonic() < deadline:
-        try:
-            if found := check():
-                return found
-        except (OSError, AssertionError) as error:
-            last = error
-        time.sleep(0.05)
-    raise TimeoutError(f"not within a minute: {event}") from last
+    return until(event, check, seconds=60, pause=0.05, ignored=(OSError, AssertionError))
 
 
 def send(path, body=None, key=None, status=None, method=None, node=2):
@@ -124,5 +117,4 @@ class Cluster:
 
     def kill(self, *nodes):
         for process in [self.running.pop(node) for node in nodes or list(self.running)]:
-            process.kill()
-            process.wait()
+            kill(process)

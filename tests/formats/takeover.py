@@ -8,8 +8,8 @@ from pathlib import Path
 
 from nodes import HTTP, KAFKA, NODES, RAFT, Cluster, address, send, wait_for
 from recording import hand_over_and_fetch, kill_and_save, read_metadata, take_snapshot
+from support.processes import ROOT, classpath
 
-ROOT = Path(__file__).resolve().parents[2]
 RELEASE = "4.4.0"
 
 # One process is the controller and the broker. It has the ports of a node with its id.
@@ -39,9 +39,8 @@ class Kafka:
     """Kafka's server and tools, in one folder."""
 
     def __init__(self, folder: Path) -> None:
-        classpath = subprocess.check_output([ROOT / "examples/kafka/classpath", RELEASE], text=True)
         flags = "-Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dorg.slf4j.simpleLogger.defaultLogLevel=error"
-        self.folder, self.java = folder, ["java", *flags.split(), "-cp", classpath]
+        self.folder, self.java = folder, ["java", *flags.split(), "-cp", classpath(RELEASE)]
 
     def run_tools(self, *lines: str) -> None:
         script = "\n".join(lines).replace(" ", "\t")

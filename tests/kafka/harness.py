@@ -1,20 +1,18 @@
 """Nodes, brokers and Kafka's tools as child processes on loopback."""
 
-import base64
-import functools
 import http.client
 import itertools
 import json
 import os
 import re
-import shutil
 import subprocess
-import tempfile
-import time
 import unittest
 from pathlib import Path
 
 import wire
+from support.cases import scratch_folder, slow  # noqa: F401 (the tests import `slow` from here)
+from support.codec import new_id
+from support.processes import Logged, capture, classpath, until
 
 HERE = Path(__file__).parent
 ROOT = HERE.parent.parent
@@ -40,13 +38,6 @@ LEVELS_4_4 = {
 PORTS = itertools.count(int(os.environ.get("YAKT_KAFKA_PORT", "19000")), 100)
 MARKS = (f"mark-{number}" for number in itertools.count())
 
-slow = unittest.skipUnless(os.environ.get("YAKT_SLOW"), "`.ci/release brokers` runs it")
-
-
-@functools.cache
-def classpath(release):
-    return subprocess.check_output([ROOT / "examples/kafka/classpath", release], text=True, stderr=subprocess.PIPE)
-
 
 def java(release, level):
     log = f"-Dorg.slf4j.simpleLogger.defaultLogLevel={level}"
@@ -55,7 +46,7 @@ def java(release, level):
 
 
 def run(command, check=True, seconds=180):
-    done = subprocess.run(list(map(str, command)), capture_output=True, text=True, timeout=seconds, check=False)
+    done = capture(command, seconds)
     if check and done.returncode:
         raise AssertionError(f"{command[-6:]} failed:\n{done.stdout[-6000:]}{done.stderr[-3000:]}")
     return done.stdout + done.stderr
@@ -65,43 +56,16 @@ def tool(main, *words, release=USUAL, check=True):
     return run([*java(release, "error"), main, *words], check)
 
 
-def until(what, condition, seconds=90):
-    """The first true value of `condition`. A node that does not answer counts as false."""
-    deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
-        try:
-            if value := condition():
-                return value
-        except (OSError, http.client.HTTPException):
-            pass
-        time.sleep(0.1)
-    raise AssertionError(f"it never happened that {what}")
-
-
-def new_id():
-    """A random id whose text does not begin with a dash."""
-    return base64.urlsafe_b64encode(b"\x42" + os.urandom(15)).decode().rstrip("=")
-
-
-class Process:
+class Process(Logged):
     def __init__(self, case, name, command):
-        self.command, self.log, self.child = command, case.folder / f"{name}.log", None
+        super().__init__(case.folder / f"{name}.log")
+        self.command = command
         case.processes.append(self)
 
     def start(self):
-        with self.log.open("ab") as log:
-            self.begin = log.tell()
-            words = [str(word) for word in self.command]
-            # Kafka's test jars write a log into the working directory.
-            self.child = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=log, stderr=log, cwd=self.log.parent)
+        # Kafka's test jars write a log into the working directory.
+        self.launch(self.command, stdin=subprocess.PIPE, cwd=self.log.parent)
         return self
-
-    def output(self):
-        """The log since the last start."""
-        return self.log.read_bytes()[self.begin :].decode(errors="replace")
-
-    def runs(self):
-        return self.child is not None and self.child.poll() is None
 
     def tell(self, line):
         self.child.stdin.write(f"{line}\n".encode())
@@ -123,9 +87,8 @@ class Process:
         self.kill()
 
     def kill(self):
+        super().kill()
         if self.child:
-            self.child.kill()
-            self.child.wait()
             self.child.stdin.close()
 
 
@@ -220,18 +183,13 @@ class Case(unittest.TestCase):
     program, flags = PROGRAM, ()
 
     def run(self, result=None):
-        self.folder, self.port = Path(tempfile.mkdtemp(prefix="yakt-kafka-")), next(PORTS)
-        self.processes, self.nodes = [], {}
-        faults = len(result.failures) + len(result.errors)
-        try:
-            return super().run(result)
-        finally:
-            for process in self.processes:
-                process.kill()
-            if faults == len(result.failures) + len(result.errors):
-                shutil.rmtree(self.folder)
-            else:
-                print(f"the logs are in {self.folder}")
+        self.port, self.processes, self.nodes = next(PORTS), [], {}
+        with scratch_folder("yakt-kafka-", result) as self.folder:
+            try:
+                return super().run(result)
+            finally:
+                for process in self.processes:
+                    process.kill()
 
     def addr(self, node, offset=0):
         return f"127.0.0.1:{self.port + 10 * node + offset}"
