@@ -205,7 +205,9 @@ def write_unreached(cluster: Cluster) -> None:
 def write_election(n: int) -> None:
     """An outdated replica wins an unclean election."""
     sessions = [start_broker(n + number) for number in (5, 6)]
-    change(19, 7, ([(f"unclean-{n}", -1, pack("h", -1), [(0, [n + 6, n + 5])], [])], 5000, False))
+    # With a larger minimum, the replica would stay eligible, and lead without an election.
+    configs = [("min.insync.replicas", "1")]
+    change(19, 7, ([(f"unclean-{n}", -1, pack("h", -1), [(0, [n + 6, n + 5])], configs)], 5000, False))
     for session, wants_fence in ((sessions[0], True), (sessions[1], True), (sessions[0], False)):
         change(63, 1, (session, pack("q", next_offset() - 1), wants_fence, False))
     topic = send(f"/get_topic_by_name/unclean-{n}")["fields"]["topicUUID"]
