@@ -48,7 +48,7 @@ class Messages(Case):
         self.assertEqual(second.offsets(topic), (0, 1))
 
     def check_all(self, release, *further):
-        self.flags, self.has_elr = ["--kafka-release", release], release == "4.4.0"
+        self.flags = ["--kafka-release", release]
         self.start_nodes(3)
         self.first, self.second = self.broker(1, release), self.broker(2, release)
         self.first.wait()
@@ -127,7 +127,7 @@ class Messages(Case):
         self.assert_moved_away("missed")
 
     def new_disk(self):
-        """The last leader returns without its messages."""
+        """The last leader returns without its messages. The other member of the last full ISR must lead."""
         self.create("disk", [1, 2], {"min.insync.replicas": 2})
         self.create("unclean", [1, 2], {"min.insync.replicas": 2})
         for topic in ("disk", "unclean"):
@@ -139,11 +139,6 @@ class Messages(Case):
         self.first.format()
         self.second.wait()
         self.first.start().wait()
-        if not self.has_elr:
-            until("the empty replica leaves the ISR", lambda: self.partitions("disk")[0]["ISR"] == [])
-            self.wait_until_current(self.first)
-            self.assertIsNone(self.leader_of("disk"))
-            self.yakt("partitions", "elect", "disk", "--unclean", "--yes")
         self.yakt("configs", "set", "topic:unclean", "unclean.leader.election.enable=true")
         for topic in ("disk", "unclean"):
             self.wait_in_sync(topic)
