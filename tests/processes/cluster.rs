@@ -274,6 +274,16 @@ impl Cluster {
         process.kill();
     }
 
+    /// Kills all running nodes at once. One by one, the last ones might elect a new leader.
+    pub(crate) fn kill_all(&mut self) {
+        let mut processes: Vec<_> =
+            self.nodes.iter_mut().filter_map(|node| node.process.take()).collect();
+        for process in &mut processes {
+            process.child.kill().expect("a child");
+        }
+        processes.iter_mut().for_each(Process::kill);
+    }
+
     /// Stops node `id` with SIGTERM, and returns its exit status.
     pub(crate) fn terminate(&mut self, id: u64) -> ExitStatus {
         let mut process = self.node_mut(id).process.take().expect("a node that runs");

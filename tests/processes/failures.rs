@@ -38,9 +38,7 @@ fn no_acknowledged_write_is_lost_when_all_nodes_are_killed() {
     writers.wait_for_progress(PROGRESS);
     let before = cluster.leader();
     let cluster_id = cluster.node(before).cluster().expect("an answer")["clusterId"].clone();
-    for id in 1..=5 {
-        cluster.kill(id);
-    }
+    cluster.kill_all();
     let ledger = writers.finish();
     cluster.restart_all();
     cluster.wait_until_whole();

@@ -362,7 +362,7 @@ fn stop_and_start(release: &str) -> Cluster {
         take_snapshot(cluster.node(id).http);
     }
     writers.wait_for_progress(100);
-    (1..=5).for_each(|id| cluster.kill(id));
+    cluster.kill_all();
     (1..=5).for_each(|id| start(&mut cluster, id, (crate::yakt(), &[])));
     cluster.wait_until_whole();
     assert_floor(&cluster);

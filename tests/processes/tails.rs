@@ -72,7 +72,7 @@ fn assert_agree(mut cluster: Cluster) {
             .all(|it| it["matched"] == status["committed"])
             .then_some(())
     });
-    (1..=5).for_each(|id| cluster.kill(id));
+    cluster.kill_all();
     let all = inspect_all(&cluster);
     let digests: BTreeSet<_> =
         all.iter().map(|it| it["digest"].as_str().expect("a digest")).collect();
