@@ -175,6 +175,7 @@ fn a_plan_counts_bytes_and_fills_no_disk() {
     assert_eq!(plan["brokers"][2]["roomBytes"], 10 * GIB);
     assert_eq!(plan["silentBrokers"], json!([4]));
     site.refuses("brokers drain 1 --dry-run", "b/0 stays: no broker in a suitable rack");
+    site.refuses("brokers drain 1 --dry-run", "free, and broker 4 does not report its disks;");
     site.succeeds("topics delete b");
     let said = site.succeeds("brokers drain 1 --dry-run");
     assert!(said.contains("1 move will copy 1 replica with 8.0 GiB"), "{said}");

@@ -261,7 +261,7 @@ impl BrokerDriver {
                     return Ok(false);
                 }
                 let harm = format!("healing: it rests, but broker {to} could take {it:?}");
-                let disks = it.replicas.iter().map(|id| self.describe_disk(*id));
+                let disks = it.replicas.iter().chain([&to]).map(|id| self.describe_disk(*id));
                 let disks = disks.collect::<Vec<_>>().join("\n");
                 return Err(Violation::liveness(format!("{harm}\n{status:?}\n{disks}")));
             }

@@ -309,17 +309,20 @@ impl<'a> Draft<'a> {
     fn shortage(&self, place: usize) -> String {
         let free = || self.layout.free_targets(place);
         let is_careful = self.sizes.are_known() || self.goal.of_job.is_automatic();
-        if free().next().is_some()
-            && is_careful
-            && free().all(|id| !self.sizes.reports.contains_key(&id))
-        {
-            return "no broker that could take it reports its disks, so its room is unknown"
-                .to_owned();
+        let is_silent = |id: &BrokerId| is_careful && !self.sizes.reports.contains_key(id);
+        let silent = free().filter(is_silent).min_by_key(|id| self.layout.shares_rack(place, *id));
+        if let Some(id) = silent.filter(|_| free().all(|id| is_silent(&id))) {
+            return format!(
+                "the room of every broker that could take it is unknown: broker {id} does not \
+                 report its disks"
+            );
         }
         if free().next().is_some() {
+            let silence = silent
+                .map_or(String::new(), |id| format!(", and broker {id} does not report its disks"));
             return format!(
                 "no broker in a suitable rack is known to have room for it, with {}% of its disk \
-                 left free; free some space, or move it yourself",
+                 left free{silence}; free some space, or move it yourself",
                 100 - self.goal.fill_percent()
             );
         }
